@@ -363,8 +363,10 @@ mod tests {
     #[test]
     fn no_kept_cut_loses_a_pack_and_all_others_go_in_the_end() {
         for seed in 1..300 {
-            let (mut random, mut cuts, mut keys, mut epoch) =
-                (TestRng(seed), vec![Cut::default()], Vec::new(), 1);
+            let mut random = TestRng(seed);
+            let mut cuts = vec![Cut::default()];
+            let mut keys = Vec::new();
+            let mut epoch = 1;
             for number in 1..40_u8 {
                 // A new writer may continue any cut, as after a restore.
                 let is_new = random.chance_one_in(6);

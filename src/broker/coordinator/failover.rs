@@ -41,7 +41,8 @@ impl FailoverRoom {
             Some(growth) => memory::expect_growth(growth),
             None => memory::note_freed(self.state_bytes - state_bytes),
         }
-        (self.state_bytes, self.kept) = (state_bytes, kept);
+        self.state_bytes = state_bytes;
+        self.kept = kept;
     }
 }
 

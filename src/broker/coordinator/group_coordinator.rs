@@ -144,7 +144,8 @@ impl GroupCoordinator {
         &self,
         mut request: ShareHeartbeat,
     ) -> Result<ShareHeartbeatResult, Refusal> {
-        let (group, deadline) = (request.group.clone(), clock::now() + HEARTBEAT_WAIT_MAX);
+        let group = request.group.clone();
+        let deadline = clock::now() + HEARTBEAT_WAIT_MAX;
         while request.may_wait {
             let left = deadline.saturating_duration_since(clock::now());
             if let Ok(answer) = clock::timeout(left, self.send(&group, request.clone())).await
@@ -265,7 +266,8 @@ fn has_memory_for(records: &[GroupRecord], node_bytes: usize) -> bool {
         return true;
     }
     let values = records.iter().filter_map(GroupRecord::value);
-    let (bytes, used) = (values.map(|it| it.len()).sum::<usize>(), memory::measure());
+    let bytes = values.map(|it| it.len()).sum::<usize>();
+    let used = memory::measure();
     let fits = FACTOR * bytes <= memory::share_of_user(used, node_bytes);
     if let Some(record) = records.first().filter(|_| !fits) {
         warn!(
@@ -284,7 +286,8 @@ fn record_fits(partition: &Partition, record: &GroupRecord, compression: Compres
     let limit = journal::batch_bytes_max(partition);
     let bytes = journal::record_batch_bytes(record, limit, compression);
     if bytes > limit {
-        let (partition, group) = (&partition.name, record.group());
+        let partition = &partition.name;
+        let group = record.group();
         error!(
             %partition, %group, bytes, limit,
             "a group record exceeds max.message.bytes of its topic and is not written"

@@ -95,7 +95,8 @@ impl<R: StoredRecord + Send + Sync + 'static> Journal for PartitionJournal<R> {
         {
             return Box::pin(std::future::ready(Ok(())));
         }
-        let (partition, epoch) = (self.partition.clone(), self.epoch);
+        let partition = self.partition.clone();
+        let epoch = self.epoch;
         Box::pin(async move {
             let committed = commit::wait_until_committed(&partition, end, epoch).await;
             committed.map_err(|_| LeadershipLost)
@@ -125,9 +126,10 @@ impl<R: StoredRecord> PartitionJournal<R> {
         is_divisible: bool,
     ) -> Result<(Bytes, usize), NotAppended> {
         // The log refuses a batch that is too large after compression.
-        let size_max = match is_divisible {
-            true => batch_bytes_max(&self.partition),
-            false => usize::MAX,
+        let size_max = if is_divisible {
+            batch_bytes_max(&self.partition)
+        } else {
+            usize::MAX
         };
         let (batch, count) = build_batch(records, size_max, self.compression);
         if count < records.len() && !is_divisible {

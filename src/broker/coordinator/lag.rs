@@ -112,7 +112,8 @@ impl LagLookup {
             questions.entry(partition).or_default().push(offset);
         }
         let (local, remote) = self.by_leader(questions.clone());
-        let (mut found, deadline) = (Vec::new(), clock::now() + tags::RECORD_TIMESTAMPS_TIME);
+        let mut found = Vec::new();
+        let deadline = clock::now() + tags::RECORD_TIMESTAMPS_TIME;
         let read_local = async {
             for (partition, offsets) in local {
                 let timestamps = partition.next_timestamps(&offsets, deadline).await;
@@ -141,7 +142,8 @@ impl LagLookup {
         questions: impl IntoIterator<Item = (TopicPartition, Vec<i64>)>,
     ) -> (LocalQuestions, BTreeMap<NodeId, Questions>) {
         let image = (self.leaders.image)();
-        let (mut local, mut remote) = (Vec::new(), BTreeMap::<_, Questions>::new());
+        let mut local = Vec::new();
+        let mut remote = BTreeMap::<_, Questions>::new();
         for (name, offsets) in questions {
             let Some(topic) = image.topics.topic_by_name(&name.topic) else {
                 continue;

@@ -114,7 +114,8 @@ impl LeaderConnections {
     /// Records that a broker has denied to lead a partition. If that happens again later, its
     /// connections are closed: they may lead to another broker, which had its address for a moment.
     pub fn record_refusal(&self, leader: NodeId) {
-        let (now, mut first_refusals) = (clock::now(), self.first_refusals.lock());
+        let now = clock::now();
+        let mut first_refusals = self.first_refusals.lock();
         if now - *first_refusals.entry(leader).or_insert(now) >= RECONNECT_AFTER_REFUSALS {
             first_refusals.remove(&leader);
             self.pool.disconnect(leader);

@@ -183,13 +183,15 @@ impl MarkerWriter {
         marker: Marker,
         verification: TransactionVerification,
     ) -> Result<(), ErrorCode> {
-        let (name, timestamp) = (&partition.name, marker.decided_ms);
+        let name = &partition.name;
+        let timestamp = marker.decided_ms;
         let producer = Producer {
             id: marker.producer.id,
             epoch: marker.producer.epoch,
             verification,
         };
-        let (committed, coordinator_epoch) = (marker.commit, marker.coordinator_epoch);
+        let committed = marker.commit;
+        let coordinator_epoch = marker.coordinator_epoch;
         if &*name.topic == GROUP_METADATA_TOPIC {
             let end = EndOffsetTransaction {
                 producer,

@@ -372,8 +372,10 @@ impl<M: Hosted> Shards<M> {
         let context = self.effect_context.clone();
         let (sender, receiver) = watch::channel(ShardState::Loading);
         if has_records(&partition) {
-            let (tasks, missed) = (self.tasks.clone(), missed_changes.clone());
-            let (options, partition) = (self.options, partition.clone());
+            let tasks = self.tasks.clone();
+            let missed = missed_changes.clone();
+            let options = self.options;
+            let partition = partition.clone();
             self.tasks.spawn("coordinator-loader", async move {
                 match load_machine(machine, partition, options.load_buffer_bytes).await {
                     Some(machine) => {
@@ -516,7 +518,8 @@ async fn load_machine<M: Hosted>(
     partition: Arc<Partition>,
     bytes: usize,
 ) -> Option<M> {
-    let (name, content) = (partition.name.clone(), M::CONTENT);
+    let name = partition.name.clone();
+    let content = M::CONTENT;
     // Dozens of partitions load at once, and a smaller buffer only needs more reads.
     let share = partition.reader().config().node_bytes / 1024;
     let bytes = bytes.min(share.try_into().unwrap_or(usize::MAX));

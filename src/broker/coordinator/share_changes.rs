@@ -74,7 +74,9 @@ async fn execute(change: StateChange, persister: &Arc<Persister>) -> Vec<Result<
 
 async fn restore(keys: Vec<SharePartitionKey>, persister: &Persister) -> Vec<Result<(), Refusal>> {
     let summaries = persister.read_summary(keys.clone()).await;
-    let (mut results, mut places, mut lost) = (Vec::new(), Vec::new(), Vec::new());
+    let mut results = Vec::new();
+    let mut places = Vec::new();
+    let mut lost = Vec::new();
     for (key, summary) in keys.into_iter().zip(summaries) {
         if summary == Ok(StateSummary::UNKNOWN) {
             places.push(results.len());

@@ -43,7 +43,8 @@ pub async fn read(
     image: &MetadataImage,
     groups: &[(&Arc<str>, &Assignment)],
 ) -> Vec<Progress> {
-    let (mut keys, mut names) = (Vec::new(), Vec::new());
+    let mut keys = Vec::new();
+    let mut names = Vec::new();
     for (group, topics) in groups {
         for topic in topics.keys().filter_map(|id| image.topics.topic_by_id(*id)) {
             let partitions = topics[&topic.id].iter();

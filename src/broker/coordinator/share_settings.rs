@@ -51,10 +51,8 @@ pub enum OffsetReset {
 impl ShareSettings {
     /// The settings of a group. It has no dead-letter topic while the cluster does not serve these.
     pub fn of(image: &MetadataImage, config: &BrokerConfig, group: &str) -> Self {
-        let (resource, none) = (
-            Resource::new(ResourceType::Group, group),
-            OptionValues::new(),
-        );
+        let resource = Resource::new(ResourceType::Group, group);
+        let none = OptionValues::new();
         let own = image.configs.options_of(&resource);
         let mut settings = Self::from_options(own.map_or(&none, |it| it), config);
         settings

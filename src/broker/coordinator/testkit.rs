@@ -67,7 +67,8 @@ fn new_coordinator(
         image: image.clone(),
         version: 0,
     };
-    let (options, replicas) = (options.clone(), replicas.clone());
+    let options = options.clone();
+    let replicas = replicas.clone();
     GroupCoordinator::new(
         NODE_ID,
         options,
@@ -136,10 +137,8 @@ pub fn remove_topic_record(id: TopicId) -> Record {
 impl TestGroupNode {
     /// Creates a transaction coordinator that sees only the current metadata image.
     pub fn new_txn_coordinator(&self) -> Arc<TxnCoordinator> {
-        let (image, connector) = (
-            Arc::new(self.image.clone()),
-            NodeConnector::new("PLAINTEXT", None),
-        );
+        let image = Arc::new(self.image.clone());
+        let connector = NodeConnector::new("PLAINTEXT", None);
         Arc::new(TxnCoordinator::new(
             self.options.startup_config(),
             self.replicas.clone(),

@@ -83,10 +83,8 @@ impl TxnCoordinator {
         };
         let leaders = connections(format!("broker-{node}-txn-marker-sender"));
         let coordinators = connections(format!("AddPartitionsManager-client-{node}"));
-        let (features, completion_wait) = (
-            image.clone(),
-            time(config.add_partitions_to_txn_retry_backoff_max_ms),
-        );
+        let features = image.clone();
+        let completion_wait = time(config.add_partitions_to_txn_retry_backoff_max_ms);
         let settings = Arc::new(TxnSettings {
             timeout_interval: time(
                 config.transaction_abort_timed_out_transaction_cleanup_interval_ms,
@@ -166,7 +164,8 @@ impl TxnCoordinator {
 
     /// Holds new commits back, and waits until the earlier ones have all their markers.
     pub async fn pause_commits(&self) -> RwLockWriteGuard<'_, ()> {
-        let (guard, image) = (self.commits.write().await, (self.shards.image)());
+        let guard = self.commits.write().await;
+        let image = (self.shards.image)();
         let Some(topic) = image.topics.topic_by_name(TRANSACTION_STATE_TOPIC) else {
             return guard;
         };
@@ -178,7 +177,10 @@ impl TxnCoordinator {
             .iter()
             .filter(|it| it.1.leader == self.shards.node)
         {
-            let is_used = (self.shards.replicas.partition(topic.id, index))
+            let is_used = self
+                .shards
+                .replicas
+                .partition(topic.id, index)
                 .is_some_and(|it| it.reader().log_end_offset() > 0);
             while is_used
                 && !self
@@ -282,7 +284,8 @@ impl TxnCoordinator {
             .await
             .unwrap_or_default();
         if response.error_code == ErrorCode::ClusterAuthorizationFailed.code() {
-            let (denial, broker) = (&self.coordinators.denial, format_args!("broker {leader}"));
+            let denial = &self.coordinators.denial;
+            let broker = format_args!("broker {leader}");
             denial.log(broker, "transactional writes cannot be verified");
             // The producer's own permissions are not the cause (AddPartitionsToTxnManager).
             return vec![ErrorCode::InvalidTxnState; request.partitions.len()];

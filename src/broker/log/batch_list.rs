@@ -51,9 +51,13 @@ impl BatchList {
 
     /// The batches that have some of these offsets. If none has, the slice is the next batch.
     pub fn slice(&self, offsets: Range<i64>) -> FileSlice {
-        let first = (self.batches).partition_point(|it| it.offsets.end <= offsets.start);
+        let first = self
+            .batches
+            .partition_point(|it| it.offsets.end <= offsets.start);
         let first = first.min(self.batches.len() - 1);
-        let end = (self.batches).partition_point(|it| it.offsets.start < offsets.end);
+        let end = self
+            .batches
+            .partition_point(|it| it.offsets.start < offsets.end);
         let batches = &self.batches[first..end.max(first + 1)];
         FileSlice {
             file: self.file.clone(),
@@ -101,9 +105,10 @@ impl LogReader {
             Ok(None)
         });
         // The aborted transactions of a deleted segment are no longer known.
-        match offset < self.local_start().0 {
-            true => Ok(None),
-            false => listed,
+        if offset < self.local_start().0 {
+            Ok(None)
+        } else {
+            listed
         }
     }
 }
@@ -153,7 +158,8 @@ fn list_headers(
     range: &BatchRange,
     list: &mut Vec<ListedBatch>,
 ) -> Result<Vec<Option<i64>>, Fault> {
-    let (mut producers, mut end) = (Vec::new(), range.offsets.start);
+    let mut producers = Vec::new();
+    let mut end = range.offsets.start;
     let mut scan = segment.scan_from(position, HEADER_LEN)?;
     loop {
         let found = match segment.next_batch(&mut scan) {
@@ -184,9 +190,10 @@ fn list_headers(
         if batch.offsets.is_empty() || !range.add(batch, list) {
             break;
         }
-        scan.set_chunk_bytes(match found.size < LARGE_BATCH_BYTES {
-            true => SEARCH_CHUNK_BYTES,
-            false => HEADER_LEN,
+        scan.set_chunk_bytes(if found.size < LARGE_BATCH_BYTES {
+            SEARCH_CHUNK_BYTES
+        } else {
+            HEADER_LEN
         });
     }
     producers.truncate(list.len());
@@ -198,10 +205,8 @@ fn mark_aborted(
     producers: &[Option<i64>],
     batches: &mut [ListedBatch],
 ) -> Result<(), Fault> {
-    let (start, end) = (
-        batches[0].offsets.start,
-        batches[batches.len() - 1].offsets.end,
-    );
+    let start = batches[0].offsets.start;
+    let end = batches[batches.len() - 1].offsets.end;
     let mut aborted = Vec::new();
     for segment in segments {
         if segment
@@ -283,7 +288,8 @@ mod tests {
         let size = [(); 3].map(|()| append(&mut log, &batch(1, 1)).size)[0] as u64;
         let segment = log.reader().segment_files()[0].clone();
         segment.drop_recent_batches(true);
-        let (file, magic) = (segment.log.open_for_writing().unwrap(), 2 * size + 16);
+        let file = segment.log.open_for_writing().unwrap();
+        let magic = 2 * size + 16;
         file.write_all_at(&[9], magic).unwrap();
         assert_eq!(ends(&log.reader(), &range(0..3, 99, 99_999)), [1, 2]);
         assert!(log.reader().list_batches(&range(2..3, 99, 99_999)).is_err());

@@ -62,12 +62,15 @@ impl ClosedSegment {
     /// Divides the file into chunks of about this size, and checks each batch: a damaged copy would
     /// let the other replicas delete their intact ones.
     fn divide(&mut self, chunk_bytes: usize) -> Result<(), Fault> {
-        let (mut position, mut end_offset, mut window) = (0, self.offsets.start, chunk_bytes);
+        let mut position = 0;
+        let mut end_offset = self.offsets.start;
+        let mut window = chunk_bytes;
         let mut bytes = Vec::new();
         while position < self.size {
             let rest = usize::try_from(self.size - position).unwrap_or(usize::MAX);
             bytes = self.read(position, window.min(rest), bytes)?;
-            let (mut len, mut max_timestamp_ms) = (0, -1);
+            let mut len = 0;
+            let mut max_timestamp_ms = -1;
             for batch in AnyBatches::new(&bytes) {
                 let checked = batch.and_then(|it| it.check_crc().map(|()| it));
                 let batch = checked.map_err(|source| Fault::Batch {
@@ -79,14 +82,16 @@ impl ClosedSegment {
                 if header.base_offset < end_offset || header.next_offset() > self.offsets.end {
                     return Err(self.malformed("the offsets of its batches are out of order"));
                 }
-                (len, end_offset) = (len + batch.bytes().len(), header.next_offset());
+                len = len + batch.bytes().len();
+                end_offset = header.next_offset();
                 max_timestamp_ms = max_timestamp_ms.max(header.max_timestamp);
             }
             match len {
                 0 if window >= rest => return Err(self.malformed("its last batch is incomplete")),
                 0 => window *= 2,
                 _ => {
-                    (position, window) = (position + len as u64, chunk_bytes);
+                    position = position + len as u64;
+                    window = chunk_bytes;
                     self.chunks.push(Chunk {
                         end_offset,
                         end_position: position,
@@ -118,13 +123,15 @@ impl LogReader {
             for (segment, next_offset) in segments.iter().zip(ends.chain([self.log_end_offset()])) {
                 let size = segment.size();
                 let is_unused = size == 0 && found.len() + 1 == segments.len();
-                let largest_ms = match is_unused {
-                    true => now_ms,
-                    false => segment.largest_timestamp_ms()?,
+                let largest_ms = if is_unused {
+                    now_ms
+                } else {
+                    segment.largest_timestamp_ms()?
                 };
-                let written_ms = match largest_ms > now_ms {
-                    true => segment.modified_ms()?,
-                    false => largest_ms,
+                let written_ms = if largest_ms > now_ms {
+                    segment.modified_ms()?
+                } else {
+                    largest_ms
                 };
                 let stats = SegmentStats {
                     base_offset: segment.base_offset,

@@ -31,7 +31,9 @@ impl Log {
         now_ms: i64,
     ) -> Result<Option<LogAppendInfo>, FollowerAppendError> {
         self.with_reserve(|log| log.store_epochs_if_due(now_ms))?;
-        let (mut size, mut rolled, mut first_offset) = (0, false, None);
+        let mut size = 0;
+        let mut rolled = false;
+        let mut first_offset = None;
         while let Some(batch) = AnyBatches::new(&records[size..]).next() {
             let batch = batch.map_err(FollowerAppendError::Corrupt)?;
             let header = batch.header(self.log_end_offset());
@@ -64,8 +66,11 @@ impl Log {
     /// Writes the leading valid batches that need no new segment, leader epoch or entry in the
     /// transaction index. Returns their size.
     fn write_plain_batches(&mut self, records: &[u8], now_ms: i64) -> Result<usize, Fault> {
-        let (config, count_max) = (self.config(), self.batches_for_one_write());
-        let (mut headers, mut size, mut end) = (Vec::new(), 0, self.log_end_offset());
+        let config = self.config();
+        let count_max = self.batches_for_one_write();
+        let mut headers = Vec::new();
+        let mut size = 0;
+        let mut end = self.log_end_offset();
         // Only the write of a single batch can take space from the reserve.
         while !config.uses_reserve
             && headers.len() < count_max
@@ -76,11 +81,13 @@ impl Log {
             && !self.should_roll(&batch.header, size as u64, &config, now_ms)?
             && batch.check_crc().is_ok()
         {
-            (size, end) = (size + batch.header.size(), batch.header.next_offset());
+            size = size + batch.header.size();
+            end = batch.header.next_offset();
             headers.push(batch.header);
         }
         if size > 0 {
-            (self.is_modified, self.active_state.had_appends) = (true, true);
+            self.is_modified = true;
+            self.active_state.had_appends = true;
             self.active_segment().write_at_end(&[&records[..size]])?;
         }
         for header in &headers {
@@ -96,7 +103,8 @@ impl Log {
         &self,
         header: &BatchHeader,
     ) -> Result<Option<i64>, FollowerAppendError> {
-        let (log_start, log_end) = (self.log_start_offset(), self.log_end_offset());
+        let log_start = self.log_start_offset();
+        let log_end = self.log_end_offset();
         if header.base_offset >= log_end {
             return Ok(None);
         }
@@ -188,7 +196,8 @@ mod tests {
     #[test]
     fn a_batch_that_overlaps_the_log_is_refused_and_violates_an_invariant_only_if_written() {
         let dir = TempDir::new();
-        let (mut log, records) = (open_crashed(dir.path(), LogConfig::default()), batch(2, 20));
+        let mut log = open_crashed(dir.path(), LogConfig::default());
+        let records = batch(2, 20);
         append(&mut log, &records);
         let fetched = log.append_as_follower(&records, 1500);
         assert!(matches!(

@@ -47,9 +47,10 @@ impl Log {
         // Before the directory is synced, writing the epoch costs no `fsync`.
         let is_new = !self.is_dir_durable();
         self.epoch_file.is_outdated |= is_new || latest > Some(epoch);
-        match is_new {
-            true => self.store_epochs(self.epochs.clone()),
-            false => Ok(()),
+        if is_new {
+            self.store_epochs(self.epochs.clone())
+        } else {
+            Ok(())
         }
     }
 
@@ -75,9 +76,10 @@ impl Log {
 
     /// Writes the file if it lacks an epoch that has records.
     pub(super) fn complete_epoch_file(&mut self) -> Result<(), Fault> {
-        match self.has_unstored_epochs() {
-            true => self.write_epoch_file(&self.epochs_with_records()),
-            false => Ok(()),
+        if self.has_unstored_epochs() {
+            self.write_epoch_file(&self.epochs_with_records())
+        } else {
+            Ok(())
         }
     }
 
@@ -98,14 +100,16 @@ impl Log {
     }
 
     pub(super) fn store_epochs_if_due(&mut self, now_ms: i64) -> Result<(), Fault> {
-        match self.is_epoch_file_due(|| now_ms) {
-            true => self.store_epochs(self.epochs.clone()),
-            false => Ok(()),
+        if self.is_epoch_file_due(|| now_ms) {
+            self.store_epochs(self.epochs.clone())
+        } else {
+            Ok(())
         }
     }
 
     pub(super) fn is_roll_near(&mut self, now_ms: i64, lead_max_ms: i64) -> bool {
-        let (config, segment) = (self.config(), Arc::clone(self.active_segment()));
+        let config = self.config();
+        let segment = Arc::clone(self.active_segment());
         // The timestamps of producers may be ahead of the clock.
         let ahead_ms = now_ms.saturating_add(lead_max_ms.min(config.segment_ms / 2));
         self.is_nearly_full_after(0, 0, config.segment_bytes)
@@ -129,7 +133,8 @@ impl Log {
         if !self.has_unstored_epochs() {
             return Ok(());
         }
-        let (path, entries) = (self.next_epoch_file(), self.epochs_with_records().entries());
+        let path = self.next_epoch_file();
+        let entries = self.epochs_with_records().entries();
         let disk = self.cache.disk();
         checkpoint::write_epochs(disk, &path, &entries, Disk::overwrite_without_sync)
     }
@@ -139,7 +144,8 @@ impl Log {
         if !self.has_unstored_epochs() {
             return Ok(());
         }
-        let (from, to) = (self.next_epoch_file(), self.dir.join(LEADER_EPOCHS));
+        let from = self.next_epoch_file();
+        let to = self.dir.join(LEADER_EPOCHS);
         self.cache.disk().rename(&from, &to).with_path(&from)
     }
 

@@ -75,7 +75,8 @@ fn an_append_near_the_end_of_a_segment_waits_for_the_epochs() {
         |config| config.segment_ms = 1,
     ];
     for change in changes {
-        let (dir, mut config) = (TempDir::new(), roomy());
+        let dir = TempDir::new();
+        let mut config = roomy();
         let mut log = log_after_election(&dir, roomy());
         change(&mut config);
         log.set_config(config.into());
@@ -96,10 +97,12 @@ fn an_epoch_below_a_stored_one_is_stored_before_its_batch() {
 #[test]
 fn after_a_power_loss_each_epoch_starts_where_it_did() {
     sim_disk::run_seeds(20, |seed, _| {
-        let (dir, after) = (TempDir::in_memory(), TempDir::in_memory());
+        let dir = TempDir::in_memory();
+        let after = TempDir::in_memory();
         let mut rng = TestRng(0x5eed_e90c + seed);
         sim_disk::start_recording_in(dir.path()).unwrap();
-        let (mut log, mut epoch) = (open_crashed(dir.path(), roomy()), 0);
+        let mut log = open_crashed(dir.path(), roomy());
+        let mut epoch = 0;
         for _ in 0..30 {
             match rng.next_below(10) {
                 0 => log.flush_now().unwrap(),

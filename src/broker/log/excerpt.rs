@@ -45,7 +45,8 @@ impl ExcerptDir {
         batches: &[u8],
         aborted: &[AbortedTxn],
     ) -> Result<Excerpt, Fault> {
-        let (config, suffix) = (Arc::new(LogConfig::default()), format!(".{name}"));
+        let config = Arc::new(LogConfig::default());
+        let suffix = format!(".{name}");
         // The indexes are created at their largest size, which should not be that of a whole segment.
         let index_bytes = (batches.len() / INDEX_INTERVAL_BYTES + 4) * INDEX_ENTRY_BYTES_MAX;
         let segment =
@@ -67,7 +68,9 @@ impl Excerpt {
         let segment = &self.segment;
         segment.create_files()?;
         segment.write_at_end(&[batches])?;
-        let (mut position, mut last_indexed, mut end_offset) = (0, 0, segment.base_offset);
+        let mut position = 0;
+        let mut last_indexed = 0;
+        let mut end_offset = segment.base_offset;
         for batch in AnyBatches::new(batches).map_while(Result::ok) {
             let header = batch.header(end_offset);
             let needs_index_entry = position - last_indexed > INDEX_INTERVAL_BYTES as u64;
@@ -95,7 +98,8 @@ impl Excerpt {
 
     /// A reader of a log that has only these offsets of the excerpt.
     pub fn reader(&self, offsets: Range<i64>) -> LogReader {
-        let (segments, config) = (vec![self.segment.clone()], self.config.clone());
+        let segments = vec![self.segment.clone()];
+        let config = self.config.clone();
         let ends = (offsets.start, offsets.end);
         LogReader::new(SharedState::new(
             segments,

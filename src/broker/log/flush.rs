@@ -198,7 +198,8 @@ impl Log {
     pub(crate) fn finish_checkpoint(&mut self, recovery_point: i64) -> Result<(), Fault> {
         let last = recovery_point.saturating_sub(1);
         let segment = &self.segments[floor_segment(&self.segments, last).unwrap_or(0)];
-        let (points, base) = (&mut self.flush.resume_points, segment.base_offset);
+        let points = &mut self.flush.resume_points;
+        let base = segment.base_offset;
         for resume_point in points.take_obsolete(recovery_point, base) {
             self.remove_resume_point(resume_point)?;
         }

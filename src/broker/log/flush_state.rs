@@ -222,9 +222,10 @@ impl FlushState {
         let mut closed_segments: Vec<_> = closed.collect();
         closed_segments.sort_by_key(|it| it.base_offset);
         Ok(Flush {
-            active_files: match dirty {
-                true => vec![(active.log.path(), active.log.open_for_reading()?)],
-                false => Vec::new(),
+            active_files: if dirty {
+                vec![(active.log.path(), active.log.open_for_reading()?)]
+            } else {
+                Vec::new()
             },
             log_end: LogPosition {
                 offset: log_end,

@@ -280,10 +280,8 @@ impl Log {
     /// Notes the progress of the log, for [`Self::forget_silent_producers`]. A batch above the high watermark
     /// is not acknowledged yet, so its producer may retry it for any time.
     pub fn check_producers(&mut self, now_ms: i64, high_watermark: i64) {
-        let (end, deadline) = (
-            self.log_end_offset().min(high_watermark),
-            now_ms - SILENCE_MIN_MS,
-        );
+        let end = self.log_end_offset().min(high_watermark);
+        let deadline = now_ms - SILENCE_MIN_MS;
         self.producers.record_check((now_ms, end), deadline);
     }
 

@@ -192,7 +192,8 @@ fn the_bytes_between_two_offsets_are_counted() {
     for from in 0..20 {
         for to in from..=20 {
             let wanted: u64 = sizes[from..to].iter().sum();
-            let (from, to) = (from as i64, to as i64);
+            let from = from as i64;
+            let to = to as i64;
             assert_eq!(reader.bytes_between(from, to), wanted, "{from} {to}");
         }
     }

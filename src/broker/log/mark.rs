@@ -31,7 +31,8 @@ impl Mark {
     }
 
     pub(crate) fn path(self, dir: &Path) -> PathBuf {
-        let (log_start, local_start) = (self.log_start, self.local_start.0);
+        let log_start = self.log_start;
+        let local_start = self.local_start.0;
         dir.join(format!("{log_start:020}-{local_start:020}{SUFFIX}"))
     }
 }

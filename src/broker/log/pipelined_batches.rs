@@ -20,7 +20,8 @@ impl Log {
         context: AppendContext,
         stops_at_error: bool,
     ) -> Vec<Result<LogAppendInfo, AppendError>> {
-        let (mut results, mut may_share) = (Vec::with_capacity(batches.len()), true);
+        let mut results = Vec::with_capacity(batches.len());
+        let mut may_share = true;
         let is_final = |(result, batch): (&Result<_, AppendError>, &BorrowedBatch<'_>)| match result
         {
             Err(AppendError::Fault(fault)) if !fault.is_transient() => true,
@@ -59,7 +60,8 @@ impl Log {
         let config = self.config();
         let batches = &batches[..batches.len().min(self.batches_for_one_write())];
         let mut placed: Vec<BorrowedBatch<'_>> = Vec::with_capacity(batches.len());
-        let (mut size, mut end) = (0, self.log_end_offset());
+        let mut size = 0;
+        let mut end = self.log_end_offset();
         for batch in batches {
             let batch = context.place(*batch, end);
             let previous = placed.last().map(|it| &it.header);
@@ -68,10 +70,8 @@ impl Log {
             {
                 break;
             }
-            (size, end) = (
-                size + batch.header.size() as u64,
-                batch.header.next_offset(),
-            );
+            size = size + batch.header.size() as u64;
+            end = batch.header.next_offset();
             placed.push(batch);
         }
         if placed.is_empty() {
@@ -83,7 +83,8 @@ impl Log {
             pieces.extend([&head[..], batch.records]);
         }
         record_ages::note_append(&self.partition, context.leader_epoch, self.log_end_offset());
-        (self.is_modified, self.active_state.had_appends) = (true, true);
+        self.is_modified = true;
+        self.active_state.had_appends = true;
         self.active_segment().write_at_end(&pieces)?;
         for batch in &placed {
             self.add_written_batch(&batch.header, None, &config)?;
@@ -105,7 +106,8 @@ impl Log {
         match previous {
             None if header.has_producer_id() => {
                 let checked =
-                    (self.producers).check_batch(header, context.origin, context.verification);
+                    self.producers
+                        .check_batch(header, context.origin, context.verification);
                 checked == Ok(AppendDecision::Append)
                     && (self.takeover.is_none() || self.producers.contains(header.producer_id))
             }

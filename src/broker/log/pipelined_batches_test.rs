@@ -32,7 +32,8 @@ fn append_all(
 /// Mostly the next batch of one of two producers, but also retries, gaps and transactions.
 fn random_batch(rng: &mut TestRng, sequences: &mut [i32; 2]) -> Bytes {
     let producer = usize::from(rng.next_below(6) == 0);
-    let (id, next) = (7 + producer as i64, &mut sequences[producer]);
+    let id = 7 + producer as i64;
+    let next = &mut sequences[producer];
     match rng.next_below(16) {
         0 | 1 => batch(2, 20),
         2 => producer_batch(id, (*next - 2).max(0), 2, false),
@@ -59,12 +60,14 @@ fn results_and_files_equal_those_of_single_appends() {
         ..LogConfig::default()
     };
     for (seed, config) in (1..).zip([small_segments(), small_indexes, append_time]) {
-        let (mut rng, mut sequences) = (TestRng(seed), [0; 2]);
+        let mut rng = TestRng(seed);
+        let mut sequences = [0; 2];
         let dirs = [TempDir::new(), TempDir::new()];
         let open = |dir: &TempDir| open_crashed(dir.path(), config.clone());
         let [mut single, mut together] = dirs.each_ref().map(open);
         for round in 0..40 {
-            let (context, count) = (client_append(round / 15), 1 + rng.next_below(12));
+            let context = client_append(round / 15);
+            let count = 1 + rng.next_below(12);
             let records = (0..count).map(|_| random_batch(&mut rng, &mut sequences));
             let records: Vec<_> = records.collect();
             let expected = records.iter().map(|it| single.append(it, context));

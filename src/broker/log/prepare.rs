@@ -73,7 +73,8 @@ impl Log {
         if is_epoch_new && (self.flushes_for_responses() || self.is_roll_near(now_ms, i64::MAX)) {
             return Some(0);
         }
-        let (config, count_max) = (self.config(), self.batches_for_one_write());
+        let config = self.config();
+        let count_max = self.batches_for_one_write();
         let mut size = 0;
         headers.enumerate().position(|(count, header)| {
             let rolls = self.should_roll(&header, size, &config, now_ms);

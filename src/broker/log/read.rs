@@ -425,11 +425,12 @@ impl LogReader {
                     .with_recent_batches(|tail| tail.end_position_below(end_offset))
                     .unwrap_or_else(|| segment.size()),
             };
-            let start = match segment.base_offset < start_offset {
-                true => segment
+            let start = if segment.base_offset < start_offset {
+                segment
                     .with_recent_batches(|tail| tail.end_position_below(start_offset))
-                    .unwrap_or(0),
-                false => 0,
+                    .unwrap_or(0)
+            } else {
+                0
             };
             bytes += end.saturating_sub(start);
         }
@@ -449,11 +450,10 @@ impl LogReader {
         let segment = segments.get(at)?;
         let placed = segment.with_recent_batches(|tail| tail.find(range.offset))?;
         let on_older_segment = ends_in_newer_segment(&segments, at, range.end_offset);
-        let end = match on_older_segment {
-            true => segment.size(),
-            false => {
-                segment.with_recent_batches(|tail| tail.end_position_below(range.end_offset))?
-            }
+        let end = if on_older_segment {
+            segment.size()
+        } else {
+            segment.with_recent_batches(|tail| tail.end_position_below(range.end_offset))?
         };
         if !range.min_one_batch && !segment.log.may_join_response() {
             return Some(LEFT_TO_NEXT_RESPONSE);
@@ -496,9 +496,10 @@ impl LogReader {
 
     /// The result for an offset whose segment has been deleted.
     fn below_segments(&self, offset: i64) -> LookupResult {
-        match offset < self.log_start_offset() {
-            true => LookupResult::OutOfRange,
-            false => LookupResult::Remote,
+        if offset < self.log_start_offset() {
+            LookupResult::OutOfRange
+        } else {
+            LookupResult::Remote
         }
     }
 
@@ -519,9 +520,10 @@ impl LogReader {
                 continue;
             };
             let on_older_segment = ends_in_newer_segment(segments, at, range.end_offset);
-            let end = match on_older_segment {
-                true => segment.size(),
-                false => segment.end_position_below(range.end_offset)?,
+            let end = if on_older_segment {
+                segment.size()
+            } else {
+                segment.end_position_below(range.end_offset)?
             };
             let file = segment.log.open_for_response()?;
             let readable = ReadableBytes {
@@ -615,9 +617,10 @@ impl LogReader {
             // Messages of magic 0 have no timestamps, so the modification time of the segment file
             // counts. If that is recent enough, the search ends without a result, as in Kafka.
             if !has_times {
-                match segment.modified_ms()? < timestamp {
-                    true => continue,
-                    false => return Ok(None),
+                if segment.modified_ms()? < timestamp {
+                    continue;
+                } else {
+                    return Ok(None);
                 }
             }
             let hit = |offset, time| offset >= start && time >= timestamp;
@@ -744,9 +747,10 @@ fn limit_to_range(
 ) -> LookupResult {
     let first_size = usize::try_from(first_batch.size).unwrap_or(usize::MAX);
     let room = usize::try_from(readable.bytes).unwrap_or(usize::MAX);
-    let allowed = match range.min_one_batch {
-        true => range.max_bytes.max(first_size),
-        false => range.max_bytes,
+    let allowed = if range.min_one_batch {
+        range.max_bytes.max(first_size)
+    } else {
+        range.max_bytes
     };
     let len = allowed.min(room);
     // The next batch lies above the end offset: compaction removed the records before it.

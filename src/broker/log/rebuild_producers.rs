@@ -57,7 +57,8 @@ pub(super) fn snapshot_at(
     offsets: Range<i64>,
 ) -> Result<Vec<u8>, Fault> {
     let dir = segments[0].log.path().with_file_name("");
-    let (snapshots, ends) = (list_snapshots(Disk, &dir)?, (offsets.start, offsets.end));
+    let snapshots = list_snapshots(Disk, &dir)?;
+    let ends = (offsets.start, offsets.end);
     let known = producers_at(Disk, &dir, segments, &snapshots, ends, i64::MIN)?;
     Ok(snapshot::encode_snapshot(
         &known.producers.stored_producers(),
@@ -67,7 +68,8 @@ pub(super) fn snapshot_at(
 /// Writes the snapshot at the base offset of a flushed segment if it is missing or damaged. The
 /// caller syncs the directory.
 pub(super) fn restore_snapshot(log: &Log, offset: i64) -> Result<(), Fault> {
-    let (disk, log_start) = (log.cache.disk(), log.log_start_offset());
+    let disk = log.cache.disk();
+    let log_start = log.log_start_offset();
     let path = layout::segment_file_path(&log.dir, offset, SegmentFile::Snapshot);
     if offset <= log_start || read_snapshot(disk, &path)?.is_some() {
         return Ok(());
@@ -164,7 +166,8 @@ pub(super) fn remove_unused_snapshots(
     snapshots: &BTreeSet<i64>,
     resume_point: Option<i64>,
 ) -> Result<bool, Fault> {
-    let (start, end) = (log.log_start_offset(), log.log_end_offset());
+    let start = log.log_start_offset();
+    let end = log.log_end_offset();
     let begins_at = |offset| log.segments.iter().any(|one| one.base_offset == offset);
     remove_snapshots(log.cache.disk(), &log.dir, snapshots, |offset| {
         let useful = Some(offset) == resume_point || begins_at(offset);
@@ -176,9 +179,10 @@ pub(super) fn remove_unused_snapshots(
 /// indexes as durable that are written later.
 pub(super) fn remove_snapshots_above(disk: Disk, dir: &Path, end_offset: i64) -> Result<(), Fault> {
     let all = list_snapshots(disk, dir)?;
-    match remove_snapshots(disk, dir, &all, |offset| offset > end_offset)? {
-        true => disk.sync_dir(dir).with_path(dir),
-        false => Ok(()),
+    if remove_snapshots(disk, dir, &all, |offset| offset > end_offset)? {
+        disk.sync_dir(dir).with_path(dir)
+    } else {
+        Ok(())
     }
 }
 

@@ -64,7 +64,9 @@ impl RecordAges {
         };
         let epoch = known.epochs.epoch_at(offset);
         let added_ms = known.total_ms - known.runs.jumps_before_ms(epoch, offset);
-        (timestamp_ms.saturating_sub(added_ms)).max(timestamp_ms.min(1))
+        timestamp_ms
+            .saturating_sub(added_ms)
+            .max(timestamp_ms.min(1))
     }
 }
 

@@ -121,7 +121,8 @@ mod tests {
         append(&mut log, &keyed(&[("a", Some("1")), ("b", Some("1"))]));
         append(&mut log, &keyed(&[("b", Some("2"))]));
         log.roll(3, NOW).unwrap();
-        let (reader, log) = (log.reader(), Mutex::new(log));
+        let reader = log.reader();
+        let log = Mutex::new(log);
         try_clean(&log, None, NOW, 100).unwrap();
         let counts = [0..3, 0..1, 1..2].map(|it| reader.count_records(it, u64::MAX).unwrap());
         assert_eq!(counts, [2, 1, 0]);

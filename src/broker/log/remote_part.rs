@@ -105,7 +105,8 @@ impl Log {
     }
 
     fn replace_mark(&mut self, new: Mark) -> Result<(), Fault> {
-        let (disk, path) = (self.cache.disk(), new.path(&self.dir));
+        let disk = self.cache.disk();
+        let path = new.path(&self.dir);
         match self.mark {
             Some(old) if old == new => {}
             Some(old) => disk.rename(&old.path(&self.dir), &path).with_path(&path)?,
@@ -206,7 +207,8 @@ impl Log {
     }
 
     fn skip_history(&mut self, history: &History, now_ms: i64) -> Result<(), Fault> {
-        let (log_start, end) = (history.log_start, history.end_offset);
+        let log_start = history.log_start;
+        let end = history.end_offset;
         let disk = self.cache.disk();
         self.store_mark(LocalStart(end))?;
         let mut epochs = LeaderEpochs::load(history.epochs.iter().copied());
@@ -233,7 +235,8 @@ impl Log {
         self.flush.record_durable(end);
         self.shared.set_durable(end);
         self.producers = rebuild_producers::rebuild_producers(self, now_ms)?;
-        (self.shared).set_first_open_txn_offset(self.producers.first_open_txn_offset());
+        self.shared
+            .set_first_open_txn_offset(self.producers.first_open_txn_offset());
         Ok(())
     }
 }

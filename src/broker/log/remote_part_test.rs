@@ -68,7 +68,9 @@ fn offsets(log: &Log) -> [i64; 3] {
 /// Runs `check` on the logs that power losses during `steps` can leave. It gets the last mark.
 fn after_power_losses(steps: impl Fn(&Path), check: impl Fn(Log, usize)) {
     sim_disk::run_seeds(3, |seed, _| {
-        let (dir, after, mut rng) = (TempDir::in_memory(), TempDir::in_memory(), TestRng(seed));
+        let dir = TempDir::in_memory();
+        let after = TempDir::in_memory();
+        let mut rng = TestRng(seed);
         sim_disk::start_recording_in(dir.path()).unwrap();
         steps(dir.path());
         let operations = sim_disk::stop_recording();
@@ -124,7 +126,8 @@ fn a_log_keeps_its_start_and_its_epochs_without_its_first_segments() {
 fn the_epochs_of_the_remote_part_are_restored_from_a_copy() {
     let dir = TempDir::new();
     let mut log = filled(dir.path());
-    let (history, epochs) = (closed(&log, 20).history, log.epochs.entries());
+    let history = closed(&log, 20).history;
+    let epochs = log.epochs.entries();
     delete_below(&mut log, 20);
     drop(log);
     std::fs::write(dir.path().join("leader-epoch-checkpoint"), "damaged").unwrap();
@@ -227,7 +230,8 @@ fn a_truncation_into_the_remote_part_begins_again_at_the_log_start() {
 
 #[test]
 fn the_chunks_of_a_segment_give_its_batches_and_aborted_transactions_back() {
-    let (dir, cache) = (TempDir::new(), TempDir::new());
+    let dir = TempDir::new();
+    let cache = TempDir::new();
     let mut log = open_crashed(dir.path(), tiered());
     for sequence in 0..4 {
         append(&mut log, &producer_batch(9, sequence, 1, true));
@@ -246,7 +250,9 @@ fn the_chunks_of_a_segment_give_its_batches_and_aborted_transactions_back() {
         path: cache.path().into(),
         files: log.cache.clone(),
     };
-    let (mut offset, mut position, mut copied) = (0, 0, BTreeMap::new());
+    let mut offset = 0;
+    let mut position = 0;
+    let mut copied = BTreeMap::new();
     for chunk in &segment.chunks {
         let bytes = segment.read(
             position,
@@ -268,7 +274,8 @@ fn the_chunks_of_a_segment_give_its_batches_and_aborted_transactions_back() {
             segment.aborted
         );
         excerpt.remove().unwrap();
-        (offset, position) = (chunk.end_offset, chunk.end_position);
+        offset = chunk.end_offset;
+        position = chunk.end_position;
     }
     assert_eq!(copied, batches);
     assert_eq!(std::fs::read_dir(cache.path()).unwrap().count(), 0);

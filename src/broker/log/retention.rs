@@ -237,9 +237,10 @@ impl Log {
         if plan.segments_to_delete.len() == segments.len() {
             let rolled = self.roll(self.log_end_offset(), now_ms).or_else(|fault| {
                 is_rolled_without_space = fault.is_disk_full();
-                match is_rolled_without_space {
-                    true => self.roll_before_deletion(now_ms),
-                    false => Err(fault),
+                if is_rolled_without_space {
+                    self.roll_before_deletion(now_ms)
+                } else {
+                    Err(fault)
                 }
             });
             match rolled {
@@ -288,7 +289,8 @@ impl Log {
             largest_timestamp_ms: i64::MAX,
         });
         let mut segments: Vec<SegmentStats> = stats.collect();
-        let (mut known, ages) = (0, RecordAges::of(&self.partition, &self.reader()));
+        let mut known = 0;
+        let ages = RecordAges::of(&self.partition, &self.reader());
         loop {
             let plan = plan_retention(&segments, limits, status);
             let oldest = plan.segments_to_delete.len();

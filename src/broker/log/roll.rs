@@ -108,7 +108,8 @@ impl Log {
         now_ms: i64,
     ) -> Result<bool, Fault> {
         let segment = Arc::clone(self.active_segment());
-        let (first, config) = (segment.base_offset, self.config());
+        let first = segment.base_offset;
+        let config = self.config();
         let epoch = self.epochs.epoch_at(first);
         let added_ms = jumps_ms - record_ages::jumps_before_ms(&self.partition, epoch, first);
         let later = |ms: i64| ms.saturating_add(added_ms);

@@ -39,7 +39,8 @@ fn no_power_loss_leaves_a_gap_in_a_log_that_syncs() {
     }
     let operations = sim_disk::stop_recording();
     for seed in 0..20 {
-        let (mut random, after) = (TestRng(seed), TempDir::new());
+        let mut random = TestRng(seed);
+        let after = TempDir::new();
         let crashed = operations.crash_before(operations.len(), &mut |it| random.next_below(it));
         crashed.restore(dir.path(), after.path()).unwrap();
         let log = open_crashed(after.path(), log.config()).reader();

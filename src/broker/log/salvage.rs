@@ -30,14 +30,16 @@ pub struct StoredLog {
 
 /// Lists the logs of a log directory. Nothing is written.
 pub fn stored_logs(log_dir: &Path) -> Result<Vec<StoredLog>, Fault> {
-    let (cache, mut logs) = (FileCache::new(Disk, FileLimits::with_slots(1)), Vec::new());
+    let cache = FileCache::new(Disk, FileLimits::with_slots(1));
+    let mut logs = Vec::new();
     let entries = Disk.list(log_dir).with_path(log_dir)?;
     for entry in entries.iter().filter(|it| it.is_dir) {
         let PartitionDirName::Live(partition) = PartitionDirName::parse(&entry.name) else {
             continue;
         };
         let dir = log_dir.join(&entry.name);
-        let (mut end_offset, mut last_epoch) = (0, -1);
+        let mut end_offset = 0;
+        let mut last_epoch = -1;
         for base in layout::segment_offsets(Disk, &dir)?.into_iter().rev() {
             let segment = Segment::open(&cache, &dir, base, 0)?;
             let mut scan = segment.scan_from(0, HEADERS_CHUNK_BYTES)?;
@@ -85,11 +87,9 @@ impl Tail {
     /// Copies the batches to a new directory with the suffix `-stray`, which no broker reads or
     /// removes. The copy is durable when its path is returned.
     pub fn set_aside(&self) -> Result<PathBuf, Fault> {
-        let (dir, tail, offset) = (
-            self.log_dir.join(&self.stray_name),
-            &self.segments,
-            self.offset,
-        );
+        let dir = self.log_dir.join(&self.stray_name);
+        let tail = &self.segments;
+        let offset = self.offset;
         let bytes =
             tail.iter().map(|it| it.size()).sum::<u64>() - tail[0].end_position_below(offset)?;
         check_space(&self.log_dir, bytes)?;

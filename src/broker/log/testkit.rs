@@ -203,9 +203,10 @@ pub fn batch(count: usize, value_len: usize) -> Bytes {
 
 /// Creates a batch of an idempotent or transactional producer.
 pub fn producer_batch(id: i64, sequence: i32, count: usize, transactional: bool) -> Bytes {
-    let builder = match transactional {
-        true => transaction(id, sequence),
-        false => BatchBuilder::new(0).producer(id, 0, sequence),
+    let builder = if transactional {
+        transaction(id, sequence)
+    } else {
+        BatchBuilder::new(0).producer(id, 0, sequence)
     };
     repeated(builder, count, b"v")
 }

@@ -377,9 +377,10 @@ impl RecordErrors {
         if self.list.is_empty() {
             return None;
         }
-        let reason = match self.has_timestamp_error {
-            true => RejectionReason::InvalidTimestamps,
-            false => RejectionReason::InvalidRecords { total: self.total },
+        let reason = if self.has_timestamp_error {
+            RejectionReason::InvalidTimestamps
+        } else {
+            RejectionReason::InvalidRecords { total: self.total }
         };
         Some(Rejection {
             reason,

@@ -102,7 +102,8 @@ mod tests {
 
     #[test]
     fn a_changed_or_due_partition_is_visited_once() {
-        let (changed, mut due) = (ChangedPartitions::default(), VisitTimers::default());
+        let changed = ChangedPartitions::default();
+        let mut due = VisitTimers::default();
         let key = |index| (TopicId(Uuid::ONE), index);
         let now = clock::now();
         due.set_timer(key(1), 1500, (now, 1000));

@@ -12,9 +12,11 @@ const EPOCHS_MAX: usize = 8;
 impl ReplicaManager {
     /// Whether a replica that may be a snapshot still awaits its comparison with another eligible one.
     pub(crate) fn awaits_comparison(&self, partition: &Partition) -> bool {
-        let ((topic, index), image) = (partition.key(), self.effective_image.borrow());
+        let (topic, index) = partition.key();
+        let image = self.effective_image.borrow();
         self.is_unconfirmed(partition)
-            && (image.partition_by_id(topic, index))
+            && image
+                .partition_by_id(topic, index)
                 .is_some_and(|it| it.elr.len() > 1 && it.elr.contains(&self.node))
     }
 
@@ -24,9 +26,11 @@ impl ReplicaManager {
 
     /// Returns `None` until this node has applied the loss of the leader. Needs no disk.
     pub fn describe_log(&self, wanted: &LeaderlessPartition) -> Option<LogDescription> {
-        let (topic, index) = (wanted.topic_id, wanted.index);
+        let topic = wanted.topic_id;
+        let index = wanted.index;
         let image = self.effective_image.borrow().clone();
-        (image.partition_by_id(topic, index))
+        image
+            .partition_by_id(topic, index)
             .filter(|it| it.leader_epoch == wanted.leader_epoch)?;
         let mut description = LogDescription {
             partition: wanted.clone(),

@@ -61,7 +61,8 @@ mod tests {
 
     #[test]
     fn connections_that_keep_breaking_delay_clients_a_twentieth_of_the_time() {
-        let (lost, start) = (LostLeader::default(), clock::now());
+        let lost = LostLeader::default();
+        let start = clock::now();
         let delayed = (0..10_000).filter(|millis| {
             let now = start + Duration::from_millis(*millis);
             lost.record(NodeId(2), 7, now);

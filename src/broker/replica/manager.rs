@@ -128,9 +128,10 @@ impl ReplicaManager {
         if let Some(partition) = self.partition(topic, index) {
             return Ok(partition);
         }
-        match self.offline_partitions.read().contains(&(topic, index)) {
-            true => Err(PartitionFault::Offline),
-            false => Err(PartitionFault::NoReplica),
+        if self.offline_partitions.read().contains(&(topic, index)) {
+            Err(PartitionFault::Offline)
+        } else {
+            Err(PartitionFault::NoReplica)
         }
     }
 
@@ -189,7 +190,8 @@ impl ReplicaManager {
 
     /// The traffic of each partition on this node, and of those that have left it.
     pub fn traffic(&self) -> (Vec<(Arc<Partition>, TrafficCounts)>, DepartedTraffic) {
-        let (departed, partitions) = (self.departed_traffic.lock(), self.partitions.read());
+        let departed = self.departed_traffic.lock();
+        let partitions = self.partitions.read();
         let counts = partitions
             .values()
             .map(|it| (it.clone(), it.traffic.counts()));

@@ -37,7 +37,8 @@ impl ReplicaManager {
         changes: Changes,
         tasks: &Tasks,
     ) -> Changes {
-        let (this, new) = (self.clone(), image.clone());
+        let this = self.clone();
+        let new = image.clone();
         let divided = tasks::spawn_blocking(move || (this.divide_changes(&new, &changes), changes));
         let (dirs, changes) = divided.await.expect(NO_PANIC);
         let jobs: Vec<_> = dirs.iter().map(|dir| self.start_job(dir, tasks)).collect();
@@ -203,7 +204,10 @@ impl ReplicaManager {
     ) {
         let before = self.effective_image.borrow().clone();
         let concerns_all = self.has_outdated_proof.swap(false, Ordering::AcqRel)
-            || (changes.configs.iter()).any(|it| it.kind == ResourceType::Broker)
+            || changes
+                .configs
+                .iter()
+                .any(|it| it.kind == ResourceType::Broker)
             || (!image.configs.is_clone_of(&before.configs)
                 && (config::has_synced_user_topic(image)
                     != config::has_synced_user_topic(&before)
@@ -244,7 +248,9 @@ impl ReplicaManager {
 
     /// The job is a task of the node, since logs must not be closed before its end.
     fn start_job(self: &Arc<Self>, dir: &Arc<LogDir>, tasks: &Tasks) -> oneshot::Receiver<()> {
-        let (this, dir, (running, ended)) = (self.clone(), dir.clone(), oneshot::channel());
+        let this = self.clone();
+        let dir = dir.clone();
+        let (running, ended) = oneshot::channel();
         tasks.spawn("metadata-of-directory", async move {
             #[cfg(any(test, feature = "sim"))]
             dir.watch.simulate_hang().await;

@@ -116,7 +116,8 @@ impl ReplicaManager {
         // A new log needs no sync, and more threads would only compete for the log directory.
         let threads = || thread::available_parallelism().map_or(1, |it| THREADS_MAX.min(it.get()));
         tasks::for_each_on_threads(&partitions, threads, |(topic, index, registration)| {
-            let (_operation, config) = (dir.map(|it| it.watch.begin()), &configs[&topic.id]);
+            let _operation = dir.map(|it| it.watch.begin());
+            let config = &configs[&topic.id];
             let create = || {
                 has_new_logs.store(true, Ordering::Relaxed);
                 self.create_partition(topic, *index, registration, config, dir.map(LogDir::id))
@@ -210,9 +211,12 @@ impl ReplicaManager {
             && self.dirs.log(&topic_partition).is_none()
             && self.has_other_leader(registration)
             && registration.elr.contains(&self.node);
-        let create = |dir| match is_created_lazily(&topic.name) {
-            true => self.dirs.create_lazily(new, dir),
-            false => self.dirs.create(new, dir),
+        let create = |dir| {
+            if is_created_lazily(&topic.name) {
+                self.dirs.create_lazily(new, dir)
+            } else {
+                self.dirs.create(new, dir)
+            }
         };
         let log = match create(target_dir.or(default_dir)) {
             // Another log directory may have space.
@@ -315,7 +319,8 @@ impl ReplicaManager {
         self.forget_missing_log(key);
         let mut departed = self.departed_traffic.lock();
         let partition = self.partitions.write().remove(&key)?;
-        let (name, counts) = (&partition.name, partition.traffic.counts());
+        let name = &partition.name;
+        let counts = partition.traffic.counts();
         match removal {
             Removal::TopicDeleted => departed.add_deleted(key.0, std::iter::once(counts)),
             Removal::Reassigned => {

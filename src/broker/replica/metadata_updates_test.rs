@@ -23,7 +23,8 @@ pub(super) fn topic_id(number: u32) -> TopicId {
 
 /// The records of a topic with one partition and one option, whose name could collide.
 pub(super) fn creation_on(number: u32, replicas: &[NodeId]) -> [Record; 3] {
-    let (topic_id, name) = (topic_id(number), format!("topic.{number}"));
+    let topic_id = topic_id(number);
+    let name = format!("topic.{number}");
     let topic = TopicRecord {
         name: name.as_str().into(),
         topic_id,
@@ -60,7 +61,8 @@ pub(super) fn apply(
     records: impl IntoIterator<Item = Record>,
 ) -> Arc<MetadataImage> {
     let before = manager.effective_image.borrow().clone();
-    let (mut after, mut changes) = (MetadataImage::clone(&before), Changes::default());
+    let mut after = MetadataImage::clone(&before);
+    let mut changes = Changes::default();
     for record in records {
         after.replay_and_track(&record, &mut changes).unwrap();
     }
@@ -92,7 +94,8 @@ fn a_topic_comes_and_goes_at_the_same_cost_among_few_and_many() {
         // A table may grow in one of the rounds.
         (0..3).map(cost).min().unwrap()
     };
-    let (few, many) = (cost_among(100), cost_among(3000));
+    let few = cost_among(100);
+    let many = cost_among(3000);
     assert!(many <= few + (16 << 10), "{few} and {many} bytes");
 }
 

@@ -72,7 +72,8 @@ impl Debt {
     /// Subtracts what the rate has allowed since the last call, and returns the rest.
     fn repay(&mut self, rate: f64, now: Instant) -> f64 {
         let passed = now - self.at.replace(now).unwrap_or(now);
-        (self.bytes, self.rate) = ((self.bytes - passed.as_secs_f64() * rate).max(0.0), rate);
+        self.bytes = (self.bytes - passed.as_secs_f64() * rate).max(0.0);
+        self.rate = rate;
         self.bytes
     }
 
@@ -95,7 +96,8 @@ mod tests {
 
     #[test]
     fn the_duration_of_bytes_depends_on_the_rate() {
-        let (mut debt, now) = (Debt::default(), clock::now());
+        let mut debt = Debt::default();
+        let now = clock::now();
         for (rate, ms) in [(1e4, 100), (1e4, 200), (0.0, 60_000), (f64::MAX, 0)] {
             assert_eq!((debt.charge(1000, rate, now) - now).as_millis(), ms);
         }

@@ -58,7 +58,9 @@ impl Registry {
             return None;
         }
         let mut fallback = self.fallback.clone().lock_owned().await;
-        let (this, caller, request) = (self.clone(), caller.clone(), request.clone());
+        let this = self.clone();
+        let caller = caller.clone();
+        let request = request.clone();
         let served = tasks::spawn_blocking(move || {
             let image = this.image();
             let topic = image.topics.topic_id(SCHEMAS_TOPIC)?;

@@ -118,9 +118,12 @@ impl Registry {
         };
         self.is_used.store(true, Ordering::Relaxed);
         let sent = self.shards.send_to_partition(0, Advance(None)).await;
-        let response = sent.map_err(|code| match code == ErrorCode::NotCoordinator {
-            true => Setback::NotExecuted(Error::no_leader()),
-            false => not_yet("the topic _schemas is being loaded, or waits for its replicas"),
+        let response = sent.map_err(|code| {
+            if code == ErrorCode::NotCoordinator {
+                Setback::NotExecuted(Error::no_leader())
+            } else {
+                not_yet("the topic _schemas is being loaded, or waits for its replicas")
+            }
         });
         self.note_commit(topic, response?)
     }
@@ -176,10 +179,13 @@ impl Registry {
             .clone()
             .acquire_owned()
             .await;
-        let (snapshot, this) = (self.committed_snapshot(topic).await?, self.clone());
-        let (caller, request) = (caller.clone(), request.clone());
+        let snapshot = self.committed_snapshot(topic).await?;
+        let this = self.clone();
+        let caller = caller.clone();
+        let request = request.clone();
         let executed = tasks::spawn_blocking(move || {
-            let (_thread, image) = (thread, this.image());
+            let _thread = thread;
+            let image = this.image();
             let acls = Acls {
                 authorizer: this.links.authorizer.as_deref(),
                 image: &image,

@@ -104,7 +104,8 @@ impl Snapshot {
 
 impl Counts {
     fn update(&mut self, state: &State) {
-        (self.subjects, self.schemas) = (state.subjects.len(), state.ids.len());
+        self.subjects = state.subjects.len();
+        self.schemas = state.ids.len();
     }
 }
 
@@ -260,7 +261,8 @@ impl StoredRecord for TopicRecord {
     }
 
     fn decode(key: &[u8], value: Option<&[u8]>) -> Result<Option<Self>, Malformed> {
-        let (key, value) = (key.to_vec(), value.map(<[u8]>::to_vec));
+        let key = key.to_vec();
+        let value = value.map(<[u8]>::to_vec);
         Ok(Some(Self(Record { key, value })))
     }
 }

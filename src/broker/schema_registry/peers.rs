@@ -107,7 +107,8 @@ impl Registry {
 
     /// Tells all brokers that may have kept the deleted schemas. One that hangs does not stop a deletion.
     pub(crate) async fn announce_deletion(&self, excerpt: Excerpt) {
-        let (image, body) = (self.image(), excerpt.encode());
+        let image = self.image();
+        let body = excerpt.encode();
         let mut asked = Vec::new();
         for broker in image.alive_brokers() {
             if broker.serves_schema_registry() && broker.id != self.links.node {
@@ -141,10 +142,8 @@ impl Registry {
         let offsets = self
             .metadata_offsets(&brokers, needed.min(brokers.len()))
             .await?;
-        let (newest, mut metadata) = (
-            offsets.into_iter().max().unwrap_or(0),
-            self.links.metadata.clone(),
-        );
+        let newest = offsets.into_iter().max().unwrap_or(0);
+        let mut metadata = self.links.metadata.clone();
         let current = metadata
             .wait_for(|it| it.end_offset >= newest)
             .await
@@ -156,9 +155,10 @@ impl Registry {
                 image.partition(SCHEMAS_TOPIC, 0).map(|it| it.leader_epoch),
             )
         };
-        match current.is_ok_and(|it| leadership(&it) == leadership(image)) {
-            true => Ok(()),
-            false => Err(Setback::NotExecuted(Error::no_leader())),
+        if current.is_ok_and(|it| leadership(&it) == leadership(image)) {
+            Ok(())
+        } else {
+            Err(Setback::NotExecuted(Error::no_leader()))
         }
     }
 
@@ -172,7 +172,8 @@ impl Registry {
         for id in brokers {
             asked.push(self.ask_number(*id, "metadataOffset"));
         }
-        let (mut offsets, mut failure) = (Vec::new(), None);
+        let mut offsets = Vec::new();
+        let mut failure = None;
         let mut wait = pin!(clock::sleep(SHORT_WAIT));
         loop {
             let answer = tokio::select! {

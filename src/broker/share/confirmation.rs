@@ -38,7 +38,9 @@ impl Confirmations {
         max_records: i64,
         since: Instant,
     ) -> Self {
-        let (mut count, mut writes, mut missing) = (0, Vec::new(), max_records);
+        let mut count = 0;
+        let mut writes = Vec::new();
+        let mut missing = max_records;
         for partition in partitions {
             if missing <= 0 {
                 break;
@@ -56,7 +58,8 @@ impl Confirmations {
     /// Waits for all writes until `deadline`. A fetch that has `nothing_else` to return then goes on
     /// waiting for the first of them. [`LoadedPartition::is_confirmed_since`] has the outcomes.
     pub(super) async fn finish(self, deadline: Instant, nothing_else: bool) {
-        let (count, mut writes) = (self.writes.len(), FuturesUnordered::from_iter(self.writes));
+        let count = self.writes.len();
+        let mut writes = FuturesUnordered::from_iter(self.writes);
         let all = async { while writes.next().await.is_some() {} };
         let _ = clock::timeout(deadline.saturating_duration_since(clock::now()), all).await;
         if nothing_else && writes.len() == count {

@@ -49,7 +49,8 @@ impl Leader {
     }
 
     async fn load_new_topic(&mut self, number: u8) -> Arc<LoadedPartition> {
-        let (node, id) = (&mut self.node, topic_id(number));
+        let node = &mut self.node;
+        let id = topic_id(number);
         let topic = TopicRecord {
             name: format!("t{number}").as_str().into(),
             topic_id: id,

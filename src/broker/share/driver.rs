@@ -88,7 +88,8 @@ fn warn_of_missing_records(partition: &LoadedPartition, stored: &StoredState) {
 /// throws an exception for that error.
 async fn load(partition: &LoadedPartition) -> Result<StoredState, Failure> {
     // Records that arrive during the load are not before `latest`.
-    let (latest, mut backoff) = (partition.replica.high_watermark(), RETRY_BACKOFF);
+    let latest = partition.replica.high_watermark();
+    let mut backoff = RETRY_BACKOFF;
     loop {
         let loaded = match read_state(partition).await {
             Ok(stored) if stored.start_offset == NO_START_OFFSET => {
@@ -112,10 +113,8 @@ async fn load(partition: &LoadedPartition) -> Result<StoredState, Failure> {
 }
 
 async fn read_state(partition: &LoadedPartition) -> Result<StoredState, Refusal> {
-    let (role, log) = (
-        partition.replica.leader_and_isr(),
-        partition.replica.reader(),
-    );
+    let role = partition.replica.leader_and_isr();
+    let log = partition.replica.reader();
     let lost_tails = role.unclean_elections.iter().map(|it| LostTail {
         election: *it,
         offset: log.end_offset_of_epoch(it.previous_epoch()).end_offset,
@@ -133,8 +132,10 @@ const REMOTE_SEARCH_TIME: Duration = Duration::from_secs(30);
 
 /// The offset at which `share.auto.offset.reset` lets a group begin.
 async fn first_offset(partition: &LoadedPartition, latest: i64) -> Result<i64, PartitionFault> {
-    let (replica, settings) = (&partition.replica, partition.settings());
-    let (reader, epoch) = (replica.reader(), partition.leader_epoch);
+    let replica = &partition.replica;
+    let settings = partition.settings();
+    let reader = replica.reader();
+    let epoch = partition.leader_epoch;
     // The previous leader may have had a higher high watermark, up to the end of its records (KIP-207).
     let inherited = reader
         .end_offset_of_epoch(LeaderEpoch(epoch.0 - 1))
@@ -218,7 +219,10 @@ async fn write_dead_letters(partition: &LoadedPartition) -> Infallible {
             partition.dead_letters_due.notified().await;
             continue;
         };
-        let written = (partition.services.dead_letters).write(&partition.key, &ranges);
+        let written = partition
+            .services
+            .dead_letters
+            .write(&partition.key, &ranges);
         let first_missing = written.await.err().map(|it| it.first_missing);
         let _ = partition.change(|it| it.archive_dead(&ranges, first_missing.unwrap_or(i64::MAX)));
         if first_missing.is_none() {

@@ -69,9 +69,10 @@ impl ShareFetch<'_> {
             partition.count(Operation::Fetch);
             match outcome {
                 Ok(None) => {}
-                Ok(Some(it)) => {
-                    (partition.replica.traffic).add(Traffic::BytesOut, it.records.len as u64)
-                }
+                Ok(Some(it)) => partition
+                    .replica
+                    .traffic
+                    .add(Traffic::BytesOut, it.records.len as u64),
                 Err(_) => partition.count(Operation::FailedFetch),
             }
         }
@@ -113,7 +114,8 @@ impl ShareFetch<'_> {
             bytes: 0,
             is_final: is_late || is_over,
         };
-        let (mut ready, mut available_bytes) = (Vec::new(), 0);
+        let mut ready = Vec::new();
+        let mut available_bytes = 0;
         for (at, partition) in partitions.iter().enumerate() {
             let position = Position::of(partition, self.demand.max_records);
             if let Ok(Some(position)) = &position {
@@ -135,7 +137,9 @@ impl ShareFetch<'_> {
         if is_over || (available_bytes < self.min_bytes && !is_late) {
             return attempt;
         }
-        let (since, mut requested, mut wait_end) = (earliest_proof(self.arrival), 0, None);
+        let since = earliest_proof(self.arrival);
+        let mut requested = 0;
+        let mut wait_end = None;
         for (done, at) in ready.iter().enumerate() {
             if self.demand.max_records <= 0 || attempt.bytes >= self.max_bytes.max(1) {
                 break;
@@ -144,9 +148,10 @@ impl ShareFetch<'_> {
                 let rest = ready[done..].iter().map(|at| &partitions[*at]);
                 let until = *wait_end.get_or_insert_with(|| clock::now() + CONFIRMATION_WAIT_MAX);
                 // After that time only the last request is awaited, so it covers all that remain.
-                let records = match clock::now() < until {
-                    true => self.demand.max_records,
-                    false => i64::MAX,
+                let records = if clock::now() < until {
+                    self.demand.max_records
+                } else {
+                    i64::MAX
                 };
                 let confirmations = Confirmations::request(rest, records, since);
                 requested = done + confirmations.count;
@@ -208,7 +213,8 @@ impl ShareFetch<'_> {
                 break;
             }
             if attempt.bytes == 0 && !(self.admits)(list.bytes()) {
-                (attempt.is_final, self.demand.max_records) = (true, 0);
+                attempt.is_final = true;
+                self.demand.max_records = 0;
                 break;
             }
             partition.check_leader()?;

@@ -137,7 +137,8 @@ impl Unconfirmed {
             Some(stored) => stored.await.unwrap_or(Err(Failure::NOT_LEADER)),
             None => Ok(()),
         };
-        let (partition, applied) = (&self.partition, stored.and(self.applied));
+        let partition = &self.partition;
+        let applied = stored.and(self.applied);
         partition.count(Operation::Acknowledgement);
         let tally = applied.inspect_err(|_| partition.count(Operation::FailedAcknowledgement))?;
         let counters = partition.services.counters.acknowledged.iter();
@@ -185,9 +186,12 @@ impl LoadedPartition {
         member: &str,
         acknowledgements: Acknowledgements<'_>,
     ) -> Unconfirmed {
-        let (mut stored, mut write) = (None, None);
+        let mut stored = None;
+        let mut write = None;
         let applied = self.with_serving(|serving| {
-            let tally = (serving.state).acknowledge(member, acknowledgements, clock::now())?;
+            let tally = serving
+                .state
+                .acknowledge(member, acknowledgements, clock::now())?;
             if tally.needs_write {
                 let (confirmation, receiver) = oneshot::channel();
                 serving.queued.push(confirmation);
@@ -267,7 +271,8 @@ impl LoadedPartition {
     /// reassignment raises the epoch without another leader, and the locks then stay.
     pub(super) fn check_leader(&self) -> Result<LeaderEpoch, Failure> {
         let role = self.replica.check_leader(-1).map_err(Failure::Partition)?;
-        let (epoch, led) = (role.leader_epoch.0, self.led_until.load(Ordering::Acquire));
+        let epoch = role.leader_epoch.0;
+        let led = self.led_until.load(Ordering::Acquire);
         match epoch.saturating_sub(led) {
             ..=0 => {}
             1 => _ = self.led_until.fetch_max(epoch, Ordering::AcqRel),
@@ -306,7 +311,9 @@ impl LoadedPartition {
         waiting.pop_if(|it| it.is_closed());
         let (confirmation, outcome) = oneshot::channel();
         waiting.push(confirmation);
-        let is_stuck = (serving.busy_since).is_some_and(|it| it + CONFIRMATION_WAIT_MAX <= now);
+        let is_stuck = serving
+            .busy_since
+            .is_some_and(|it| it + CONFIRMATION_WAIT_MAX <= now);
         (!is_stuck && serving.retry_at.is_none()).then_some(outcome)
     }
 
@@ -431,13 +438,15 @@ impl LoadedPartition {
         } else if serving.busy_since.is_some() {
             return Some(Job::Wait(None));
         }
-        let retry_at =
-            (serving.retry_at).filter(|at| serving.queued.is_empty() && *at > clock::now());
+        let retry_at = serving
+            .retry_at
+            .filter(|at| serving.queued.is_empty() && *at > clock::now());
         let has_changes = serving.has_changes();
         let is_write_first =
             std::mem::take(&mut serving.was_checked) && has_changes && retry_at.is_none();
         if serving.next_check.is_some() && !is_write_first {
-            (serving.busy_since, serving.check) = (Some(clock::now()), serving.next_check.take());
+            serving.busy_since = Some(clock::now());
+            serving.check = serving.next_check.take();
             return Some(Job::Check);
         }
         has_changes.then(|| match retry_at {
@@ -455,9 +464,12 @@ impl LoadedPartition {
     }
 
     fn take_changes(&self, serving: &mut Serving) -> WriteState {
-        (serving.busy_since, serving.needs_proof) = (Some(clock::now()), false);
+        serving.busy_since = Some(clock::now());
+        serving.needs_proof = false;
         std::mem::swap(&mut serving.writing, &mut serving.queued);
-        (serving.state).begin_write(self.key.clone(), self.leader_epoch)
+        serving
+            .state
+            .begin_write(self.key.clone(), self.leader_epoch)
     }
 
     pub(super) fn finish_write(&self, start_offset: i64, outcome: Result<(), Refusal>) {
@@ -472,7 +484,8 @@ impl LoadedPartition {
                 Ok(()) => {
                     serving.confirmed_at = began;
                     serving.state.commit_write(start_offset);
-                    (serving.backoff, serving.retry_at) = (RETRY_BACKOFF, None);
+                    serving.backoff = RETRY_BACKOFF;
+                    serving.retry_at = None;
                 }
                 Err(refusal) => {
                     serving.state.roll_back_write();
@@ -508,7 +521,10 @@ impl LoadedPartition {
                 self.queue.offer(None);
                 return true;
             }
-            Ok(_) => (serving.busy_since, serving.was_checked) = (None, true),
+            Ok(_) => {
+                serving.busy_since = None;
+                serving.was_checked = true;
+            }
             Err(refusal) => {
                 // Waiting acknowledgements fail too. A second wait would outlast their requests.
                 let start_offset = self.take_changes(serving).start_offset;
@@ -521,8 +537,10 @@ impl LoadedPartition {
 
     fn end_after(&self, refusal: &Refusal) {
         if let Some(line) = self.services.log_limit.admit() {
-            let (group, partition) = (&*self.key.group, &self.replica.name);
-            let (error, omitted) = (refusal.code.name(), line.omitted);
+            let group = &*self.key.group;
+            let partition = &self.replica.name;
+            let error = refusal.code.name();
+            let omitted = line.omitted;
             info!(group, %partition, error, omitted, "a share partition is unloaded, because its stored state or its leader has changed");
         }
         self.end(&Failure::of_coordinator(refusal.clone()));
@@ -531,8 +549,10 @@ impl LoadedPartition {
     /// Logs an error of the share coordinator.
     pub(super) fn warn(&self, refusal: &Refusal, consequence: &'static str) {
         if let Some(line) = self.services.log_limit.admit() {
-            let (group, partition) = (&*self.key.group, &self.replica.name);
-            let (error, cause) = (refusal.code.name(), refusal.message_or_default());
+            let group = &*self.key.group;
+            let partition = &self.replica.name;
+            let error = refusal.code.name();
+            let cause = refusal.message_or_default();
             warn!(group, %partition, error, cause, omitted = line.omitted, "{consequence}");
         }
     }

@@ -82,7 +82,8 @@ impl ShareManager {
         mut connection: watch::Receiver<()>,
     ) -> Result<(Arc<ShareSession>, Arc<ShareSettings>), ErrorCode> {
         let table = &mut *self.table.lock();
-        let (image, options) = ((self.newest_image)(), self.options.current());
+        let image = (self.newest_image)();
+        let options = self.options.current();
         if !serves_share_groups(&image, &options.config) {
             return Err(ErrorCode::UnsupportedVersion);
         }
@@ -95,11 +96,14 @@ impl ShareManager {
             table.session_count += 1;
         }
         let session = Arc::new(ShareSession::new(group.into(), member.into()));
-        let group = (table.groups.entry(session.group.clone())).or_insert_with(|| Group {
-            settings: Arc::new(ShareSettings::of(&image, &options.config, group)),
-            sessions: FastMap::default(),
-            partitions: FastMap::default(),
-        });
+        let group = table
+            .groups
+            .entry(session.group.clone())
+            .or_insert_with(|| Group {
+                settings: Arc::new(ShareSettings::of(&image, &options.config, group)),
+                sessions: FastMap::default(),
+                partitions: FastMap::default(),
+            });
         if let Some(replaced) = group
             .sessions
             .insert(session.member.clone(), session.clone())
@@ -109,7 +113,8 @@ impl ShareManager {
         for partition in group.partitions.values() {
             partition.set_used(true);
         }
-        let (manager, watched) = (self.clone(), session.clone());
+        let manager = self.clone();
+        let watched = session.clone();
         self.tasks.spawn_until_stopped("share-session", async move {
             let closed = watched.lifetime.until_stopped(connection.changed()).await;
             if closed.is_some() && manager.close_session(&watched) {
@@ -190,7 +195,8 @@ impl ShareManager {
             (self.services.clone(), counts.clone()),
         ));
         group.partitions.insert(id, loaded.clone());
-        let (manager, driven) = (self.clone(), loaded.clone());
+        let manager = self.clone();
+        let driven = loaded.clone();
         self.tasks
             .spawn_until_stopped("share-partition", async move {
                 driver::run(&driven).await;
@@ -202,7 +208,10 @@ impl ShareManager {
     fn remove(&self, id: PartitionId, ended: &Arc<LoadedPartition>) {
         let mut table = self.table.lock();
         if let Some(group) = table.groups.get_mut(&ended.key.group)
-            && (group.partitions.get(&id)).is_some_and(|it| Arc::ptr_eq(it, ended))
+            && group
+                .partitions
+                .get(&id)
+                .is_some_and(|it| Arc::ptr_eq(it, ended))
         {
             group.partitions.remove(&id);
             table.forget_if_empty(&ended.key.group);
@@ -233,17 +242,24 @@ impl ShareManager {
             return;
         }
         let mut table = self.table.lock();
-        let (image, options) = ((self.newest_image)(), self.options.current());
+        let image = (self.newest_image)();
+        let options = self.options.current();
         if !serves_share_groups(&image, &options.config) {
             table.session_count = 0;
             for (_, group) in table.groups.drain() {
                 group.sessions.values().for_each(|it| it.lifetime.stop());
-                (group.partitions.values()).for_each(|it| it.end(&Failure::NOT_LEADER));
+                group
+                    .partitions
+                    .values()
+                    .for_each(|it| it.end(&Failure::NOT_LEADER));
             }
         }
         for (name, group) in &mut table.groups {
             group.settings = Arc::new(ShareSettings::of(&image, &options.config, name));
-            (group.partitions.values()).for_each(|it| it.set_settings(&group.settings));
+            group
+                .partitions
+                .values()
+                .for_each(|it| it.set_settings(&group.settings));
         }
     }
 

@@ -25,9 +25,10 @@ impl Position {
         let Some((wanted, is_read_committed)) = partition.read(query)?.flatten() else {
             return Ok(None);
         };
-        let end_offset = match is_read_committed {
-            true => partition.replica.offsets().last_stable_offset,
-            false => partition.replica.high_watermark(),
+        let end_offset = if is_read_committed {
+            partition.replica.offsets().last_stable_offset
+        } else {
+            partition.replica.high_watermark()
         };
         Ok(Some(Self {
             wanted,
@@ -47,10 +48,11 @@ impl Position {
 
     pub(super) fn bytes(&self, replica: &Partition) -> u64 {
         let reader = replica.reader();
-        match self.wanted.offset < reader.local_start().0 {
+        if self.wanted.offset < reader.local_start().0 {
             // Only a read moves the share partition past deleted records, or downloads remote ones.
-            true => u32::MAX.into(),
-            false => reader.bytes_between(self.wanted.offset, self.end_offset),
+            u32::MAX.into()
+        } else {
+            reader.bytes_between(self.wanted.offset, self.end_offset)
         }
     }
 
@@ -66,7 +68,11 @@ impl Position {
             max_bytes,
             marks_aborted: self.is_read_committed,
         };
-        let list = (partition.replica.list_batches(range).await).map_err(Failure::Partition)?;
+        let list = partition
+            .replica
+            .list_batches(range)
+            .await
+            .map_err(Failure::Partition)?;
         let log_start = partition.replica.reader().log_start_offset();
         if self.wanted.offset < log_start {
             // The log of a follower may begin anew at any offset.

@@ -46,7 +46,8 @@ impl FetchQueue {
     /// Adds a fetch at the end. It `takes_any` records unless it waits for a number of bytes.
     pub(super) fn join(self: &Arc<Self>, waker: &Arc<Notify>, takes_any: bool) -> Place {
         let mut line = self.line.lock();
-        let (ticket, waker) = (line.next_ticket, waker.clone());
+        let ticket = line.next_ticket;
+        let waker = waker.clone();
         line.next_ticket += 1;
         line.waiters.insert(ticket, Waiter { waker, takes_any });
         let queue = self.clone();
@@ -75,7 +76,10 @@ impl FetchQueue {
     }
 
     fn wake_next(&self, line: &Line) {
-        if (line.next_offset).is_none_or(|offset| offset >= (self.high_watermark)()) {
+        if line
+            .next_offset
+            .is_none_or(|offset| offset >= (self.high_watermark)())
+        {
             return;
         }
         for waiter in line.waiters.values() {

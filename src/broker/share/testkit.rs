@@ -32,7 +32,8 @@ pub(super) fn new_dead_letter_writer(node: &TestGroupNode) -> Arc<DeadLetterWrit
         connector: NodeConnector::new("PLAINTEXT", None),
         local: None,
     };
-    let (options, replicas) = (node.options.clone(), node.replicas.clone());
+    let options = node.options.clone();
+    let replicas = node.replicas.clone();
     let connections = (&route.connector, route.channel());
     Arc::new(DeadLetterWriter::new(options, replicas, connections, image))
 }

@@ -102,11 +102,9 @@ impl Objects {
     ) -> Result<impl Stream<Item = BoxFuture<'a, Result<Bytes, Fault>>> + use<'a>, Fault> {
         let (indexes, _) = self.indexes(partition, segment).await?;
         let downloads = indexes.chunks.iter().enumerate().map(|(at, chunk)| {
-            let (key, range, checksum) = (
-                objects::key(partition, segment, LOG),
-                indexes.bounds(at, 0).1,
-                chunk.checksum,
-            );
+            let key = objects::key(partition, segment, LOG);
+            let range = indexes.bounds(at, 0).1;
+            let checksum = chunk.checksum;
             let download = async move {
                 let bytes = self.get_exactly(&key, range).await?;
                 let is_intact = objects::checksum_of(bytes.clone()).await? == checksum;

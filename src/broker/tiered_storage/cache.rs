@@ -163,10 +163,13 @@ impl State {
     }
 
     fn shrink_to(&mut self, limit: u64) {
-        let (mut bytes, now) = (self.bytes(), clock::now());
+        let mut bytes = self.bytes();
+        let now = clock::now();
         while bytes > limit
-            && let Some((&key, _)) =
-                (self.entries.iter()).min_by_key(|(_, it)| (it.is_needed(now), it.used))
+            && let Some((&key, _)) = self
+                .entries
+                .iter()
+                .min_by_key(|(_, it)| (it.is_needed(now), it.used))
             && let Some(entry) = self.entries.remove(&key)
         {
             bytes -= entry.bytes;
@@ -232,9 +235,10 @@ impl Cache {
         let failure = state.failures.get(&(key, offset)).copied();
         let may_begin = failure.is_none_or(|(at, _)| clock::now() >= at + RETRY_DELAY)
             && state.wanted.len() < jobs_max;
-        match may_begin && state.wanted.insert((key, offset)) {
-            true => Ok(()),
-            false => Err(failure.map_or(RemoteFault::Pending, |it| it.1)),
+        if may_begin && state.wanted.insert((key, offset)) {
+            Ok(())
+        } else {
+            Err(failure.map_or(RemoteFault::Pending, |it| it.1))
         }
     }
 
@@ -248,9 +252,12 @@ impl Cache {
     }
 
     pub(crate) fn end(&self, key: PartitionKey, offset: i64, failure: Option<RemoteFault>) {
-        let (mut state, now) = (self.0.lock(), clock::now());
+        let mut state = self.0.lock();
+        let now = clock::now();
         state.wanted.remove(&(key, offset));
-        (state.failures).retain(|at, it| *at != (key, offset) && now < it.0 + 20 * RETRY_DELAY);
+        state
+            .failures
+            .retain(|at, it| *at != (key, offset) && now < it.0 + 20 * RETRY_DELAY);
         state
             .failures
             .extend(failure.map(|it| ((key, offset), (now, it))));
@@ -296,7 +303,8 @@ impl Cache {
 
     /// Whether a chunk that nobody waits for would leave room for those that are in use.
     pub(crate) fn has_room_ahead(&self, limit: u64) -> bool {
-        let (state, now) = (self.0.lock(), clock::now());
+        let state = self.0.lock();
+        let now = clock::now();
         let is_awaited = |it: &&Entry| it.unread.is_some() && it.is_needed(now);
         let unread: u64 = state
             .entries
@@ -317,7 +325,8 @@ impl Cache {
         dirs: Vec<ExcerptDir>,
         limit: u64,
     ) -> Result<(), Fault> {
-        let (offsets, last_epoch) = (download.offsets.clone(), download.last_epoch);
+        let offsets = download.offsets.clone();
+        let last_epoch = download.last_epoch;
         let bytes = ENTRY_BYTES_MIN.max(download.batches.len() as u64);
         let number = {
             let mut state = self.0.lock();
@@ -364,11 +373,14 @@ impl Cache {
         ttl: Option<Duration>,
         is_hosted: impl Fn(&PartitionKey) -> bool,
     ) -> bool {
-        let (mut state, now) = (self.0.lock(), clock::now());
+        let mut state = self.0.lock();
+        let now = clock::now();
         state
             .evict_if(|(key, _), it| !is_hosted(key) || ttl.is_some_and(|ttl| now - it.used > ttl));
         state.failures.retain(|(key, _), _| is_hosted(key));
-        (state.readers).retain(|(key, _), at| is_hosted(key) && now < *at + READER_TIMEOUT);
+        state
+            .readers
+            .retain(|(key, _), at| is_hosted(key) && now < *at + READER_TIMEOUT);
         if state.entries.is_empty() && state.wanted.is_empty() {
             state.indexes = VecDeque::new();
             state.portion_ends = VecDeque::new();

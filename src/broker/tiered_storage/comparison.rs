@@ -111,7 +111,8 @@ impl WholeList {
                 && it.remote_log_segment_state == record::COPY_STARTED
             {
                 let id = &it.remote_log_segment_id;
-                let (partition, end) = (&id.topic_id_partition, it.end_offset.saturating_add(1));
+                let partition = &id.topic_id_partition;
+                let end = it.end_offset.saturating_add(1);
                 self.announced.insert((partition.key(), id.id), end);
                 self.names.insert(partition.id, partition.name.clone());
             }
@@ -162,7 +163,8 @@ pub fn compare(
     after: &WholeList,
     store: Option<Uuid>,
 ) -> Comparison {
-    let (mut listed, mut finished) = (BTreeSet::new(), BTreeSet::new());
+    let mut listed = BTreeSet::new();
+    let mut finished = BTreeSet::new();
     for segments in before.partitions() {
         let key = segments.partition.key();
         listed.extend(segments.all().map(|it| (key, it.id)));
@@ -185,7 +187,9 @@ pub fn compare(
             }
             topic.finished += Amount::from_iter([segment.size]);
             if finished.contains(&(partition.key(), segment.id)) {
-                (topic.damaged).extend(damage_of(partition, segment, sizes, store));
+                topic
+                    .damaged
+                    .extend(damage_of(partition, segment, sizes, store));
             }
         }
     }
@@ -287,7 +291,8 @@ fn damage_of(
     store: Option<Uuid>,
 ) -> Vec<Damage> {
     let check = |suffix| {
-        let (key, listed) = (objects::key(partition, segment, suffix), segment.size);
+        let key = objects::key(partition, segment, suffix);
+        let listed = segment.size;
         let kind = match sizes.get(&key).copied() {
             _ if !segment.is_in(store) => DamageKind::OtherStore,
             None => DamageKind::Missing,
@@ -369,7 +374,8 @@ mod tests {
     #[test]
     fn only_a_state_that_lasts_through_the_listing_is_a_finding() {
         let objects = objects::keys(&partition(), &segment()).map(|key| (key, 100));
-        let (all, none) = (Sizes::from(objects), Sizes::new());
+        let all = Sizes::from(objects);
+        let none = Sizes::new();
         for before in 0..=4 {
             for after in before..=4 {
                 let findings = |sizes| {

@@ -49,7 +49,8 @@ struct LogEnd {
 
 impl LogEnd {
     async fn of(partition: &Arc<Partition>, image: &MetadataImage) -> Result<Self, Fault> {
-        let (log, offset) = (partition.reader(), partition.reader().log_end_offset());
+        let log = partition.reader();
+        let offset = partition.reader().log_end_offset();
         let mut of_records = offset;
         for (_, start) in log.epochs().entries().into_iter().rev() {
             let epoch = start..of_records;
@@ -59,10 +60,12 @@ impl LogEnd {
             }
             of_records = of_records.min(start);
         }
-        let last_epoch =
-            (log.epoch_at(of_records - 1)).filter(|_| of_records > log.log_start_offset());
+        let last_epoch = log
+            .epoch_at(of_records - 1)
+            .filter(|_| of_records > log.log_start_offset());
         let (topic, index) = partition.key();
-        let is_unclean = (image.partition_by_id(topic, index))
+        let is_unclean = image
+            .partition_by_id(topic, index)
             .is_some_and(|it| it.recovery == LeaderRecovery::Recovering);
         Ok(Self {
             is_emptied: last_epoch.is_none() && of_records > 0 && !is_unclean,
@@ -231,7 +234,9 @@ impl TieredStorage {
             let search = async {
                 // All objects seem to be missing while a directory is not mounted.
                 self.read_owner().await?;
-                (self.objects.find_records_from(&name_of(partition), end)).await
+                self.objects
+                    .find_records_from(&name_of(partition), end)
+                    .await
             };
             match search.await {
                 Ok(Some(manifest)) => {
@@ -269,7 +274,10 @@ impl TieredStorage {
             return Ok(());
         }
         let key = partition.key();
-        let listed = (self.list.read_for(key, Freshness::After(clock::now()))).await?;
+        let listed = self
+            .list
+            .read_for(key, Freshness::After(clock::now()))
+            .await?;
         let listed = listed.with_partition(key, PartitionSegments::clone)?;
         if !reaches_beyond(&listed, partition) || partition.reader().config().tiering.is_none() {
             return Ok(());
@@ -306,8 +314,11 @@ impl TieredStorage {
                         .await?;
                 }
             }
-            let (replicas, to) = (&self.links.replicas, history.end_offset);
-            (replicas.continue_held_log(partition, (epoch, end.offset), history)).await?;
+            let replicas = &self.links.replicas;
+            let to = history.end_offset;
+            replicas
+                .continue_held_log(partition, (epoch, end.offset), history)
+                .await?;
             warn!(partition = %partition.name, from = end.offset, to, "the leader has lacked records that are in remote storage, and continues behind them");
             return Ok(());
         }
@@ -338,7 +349,7 @@ impl TieredStorage {
             .indexes(&name_of(partition), &piece.segment)
             .await?;
         for it in open {
-            let is_aborted = (indexes.aborted.iter()).any(|aborted| {
+            let is_aborted = indexes.aborted.iter().any(|aborted| {
                 aborted.producer_id == it.producer_id
                     && aborted.first_offset < start
                     && aborted.last_offset >= start

@@ -81,7 +81,8 @@ impl Cover {
     /// The offset below which the records from `offset` on may leave the disk (rule 2). It is the
     /// end of a whole segment, because only there can a new replica continue the log.
     pub(crate) fn end_of_copies_from(&self, offset: i64) -> i64 {
-        let (mut reached, mut end) = (offset, offset);
+        let mut reached = offset;
+        let mut end = offset;
         for piece in self.from(offset) {
             if piece.offsets.start > reached || piece.is_damaged {
                 break;
@@ -115,7 +116,8 @@ pub(crate) fn agreed_end(segment: &RemoteSegment, own: &LeaderEpochs) -> Option<
 /// At each offset, chooses the piece that reaches furthest, and of equal ones the newest copy.
 fn without_overlaps(mut candidates: Vec<Piece>) -> Vec<Piece> {
     candidates.sort_by_key(|it| it.offsets.start);
-    let (mut chosen, mut reached) = (Vec::new(), i64::MIN);
+    let mut chosen = Vec::new();
+    let mut reached = i64::MIN;
     let mut rest = &candidates[..];
     while let Some(next) = rest.first() {
         reached = reached.max(next.offsets.start);
@@ -140,12 +142,14 @@ fn pieces_from(pieces: &[Piece], offset: i64) -> &[Piece] {
 }
 
 fn holes_in(pieces: &[Piece], offsets: Range<i64>) -> impl Iterator<Item = Range<i64>> {
-    let (mut reached, end) = (offsets.start, offsets.end);
+    let mut reached = offsets.start;
+    let end = offsets.end;
     let covered = pieces_from(pieces, reached)
         .iter()
         .map(|it| it.offsets.clone());
     let covered = covered.take_while(move |it| it.start < end);
-    let between = (covered.chain(std::iter::once(end..end)))
+    let between = covered
+        .chain(std::iter::once(end..end))
         .map(move |it| std::mem::replace(&mut reached, it.end)..it.start);
     between.filter(|it| !it.is_empty())
 }

@@ -11,11 +11,11 @@ use barnabas_os::random::TestRng;
 const FIRST: &[(i32, i64)] = &[(0, 0)];
 
 fn pieces(cover: &Cover) -> Vec<(u8, Range<i64>)> {
-    (cover
+    cover
         .pieces
         .iter()
-        .map(|it| (it.segment.id.0[0], it.offsets.clone())))
-    .collect()
+        .map(|it| (it.segment.id.0[0], it.offsets.clone()))
+        .collect()
 }
 
 #[test]
@@ -64,7 +64,8 @@ fn records_without_epochs_agree_up_to_the_first_epoch() {
 
 #[test]
 fn a_damaged_copy_is_read_only_where_no_other_is_and_permits_no_deletion() {
-    let (damaged, intact) = (segment(2, 0..20, FIRST), segment(1, 0..10, FIRST));
+    let damaged = segment(2, 0..20, FIRST);
+    let intact = segment(1, 0..10, FIRST);
     let epochs = Arc::new(LeaderEpochs::load([(0, 0)]));
     let found = Cover::new([(&damaged, true), (&intact, false)].into_iter(), epochs, 0);
     assert_eq!(pieces(&found), [(1, 0..10), (2, 10..20)]);
@@ -80,10 +81,8 @@ fn the_pieces_have_exactly_the_offsets_at_which_some_copy_has_the_epoch_of_the_l
         let mut below = |bound: usize| i64::try_from(rng.next_below(bound)).unwrap();
         let mut logs = vec![FIRST.to_vec()];
         for epoch in 1..5 {
-            let (mut log, start) = (
-                logs[usize::try_from(below(logs.len())).unwrap()].clone(),
-                below(40),
-            );
+            let mut log = logs[usize::try_from(below(logs.len())).unwrap()].clone();
+            let start = below(40);
             log.retain(|it| it.1 < start);
             log.push((epoch, start));
             logs.push(log);
@@ -96,7 +95,8 @@ fn the_pieces_have_exactly_the_offsets_at_which_some_copy_has_the_epoch_of_the_l
                 &logs[usize::from(number % 5)],
             )
         }));
-        let (own, log_start) = (&logs[usize::try_from(below(5)).unwrap()], below(10));
+        let own = &logs[usize::try_from(below(5)).unwrap()];
+        let log_start = below(10);
         let found = cover(&segments, own, log_start);
         let epoch_at =
             |epochs: &[(i32, i64)], at| epochs.iter().rfind(|it| it.1 <= at).map(|it| it.0);

@@ -119,9 +119,11 @@ impl TieredStorage {
         epoch: LeaderEpoch,
         freshness: Freshness,
     ) -> Result<(), Fault> {
-        let (key, log_start) = (partition.key(), partition.reader().log_start_offset());
+        let key = partition.key();
+        let log_start = partition.reader().log_start_offset();
         let listed = self.list.read_for(key, freshness).await?;
-        let (started, epochs) = (clock::now(), partition.reader().epochs());
+        let started = clock::now();
+        let epochs = partition.reader().epochs();
         let age_max_ms =
             RetentionLimits::from_config(&partition.reader().config(), clock::wall_ms()).age_ms;
         // The log start may never pass a segment that the log has replaced by other records.
@@ -133,7 +135,8 @@ impl TieredStorage {
         };
         let (mut expired, remote, delete_lag) = listed.with_partition(key, |it| {
             let finished = it.finished.values().filter(|it| it.is_in(None));
-            let expired = (finished.clone())
+            let expired = finished
+                .clone()
                 .filter(|it| it.offsets.end <= log_start || is_hidden_and_old(it));
             let undeleted = expired.clone().chain(it.deleting.values());
             let sizes = (
@@ -144,7 +147,8 @@ impl TieredStorage {
         })?;
         let size_computation = clock::now() - started;
         self.with_view(partition, |view| {
-            (view.remote, view.delete_lag) = (remote, delete_lag);
+            view.remote = remote;
+            view.delete_lag = delete_lag;
             view.size_computation = size_computation;
         });
         // The metrics compare the log with the last cover, also while an upload hangs.
@@ -156,9 +160,12 @@ impl TieredStorage {
             .await;
         let replicated = partition.replicated_log_start(epoch).await?;
         // A hidden segment may begin with records that were in the log until its start has risen.
-        let used_end = |it: &RemoteSegment| match it.offsets.end <= log_start {
-            true => it.offsets.end,
-            false => agreed_end(it, &epochs).unwrap_or(0),
+        let used_end = |it: &RemoteSegment| {
+            if it.offsets.end <= log_start {
+                it.offsets.end
+            } else {
+                agreed_end(it, &epochs).unwrap_or(0)
+            }
         };
         expired.retain(|it| Some(used_end(it)) <= replicated);
         if expired.is_empty() {

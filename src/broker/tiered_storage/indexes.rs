@@ -151,7 +151,11 @@ pub(crate) fn decode(
     let history = History {
         log_start: stored.log_start_offset,
         end_offset: offsets.end,
-        epochs: (stored.epochs.iter().map(|it| (it.epoch, it.start_offset))).collect(),
+        epochs: stored
+            .epochs
+            .iter()
+            .map(|it| (it.epoch, it.start_offset))
+            .collect(),
         producers: stored.producer_snapshot.into(),
     };
     let indexes = Indexes {

@@ -102,7 +102,9 @@ impl TieredStorage {
         if self.options_unchanged_since(partition) != since {
             return Err(Fault::Obsolete);
         }
-        (partition.delete_copied_segments(end, cover.epochs.epoch_at(end - 1))).await?;
+        partition
+            .delete_copied_segments(end, cover.epochs.epoch_at(end - 1))
+            .await?;
         Ok(ends.last() == Some(&end))
     }
 

@@ -89,7 +89,8 @@ pub fn parse_key(key: &str) -> Option<SegmentName> {
         id: TopicId(topic_id.parse().ok()?),
         partition: index.parse().ok().filter(|it| *it >= 0)?,
     };
-    let (start, id): (i64, Uuid) = (start.parse().ok()?, id.parse().ok()?);
+    let start: i64 = start.parse().ok()?;
+    let id: Uuid = id.parse().ok()?;
     let is_ours = SUFFIXES.contains(&suffix)
         && names::validate_topic_name(&partition.name).is_ok()
         && key == key_at(&partition, start, id, suffix);
@@ -128,10 +129,8 @@ pub(crate) fn manifest(
 
 /// Returns `None` unless this is a manifest of the segment that its key names.
 fn parse_manifest(key: &str, bytes: &[u8]) -> Option<RemoteSegment> {
-    let (name, fields) = (
-        parse_key(key)?,
-        serde_json::from_slice::<Value>(bytes).ok()?,
-    );
+    let name = parse_key(key)?;
+    let fields = serde_json::from_slice::<Value>(bytes).ok()?;
     let small = |value: &Value| i32::try_from(value.as_i64()?).ok();
     let epoch = |it: &Value| Some((small(&it["epoch"])?, it["start_offset"].as_i64()?));
     let segment = RemoteSegment {
@@ -230,10 +229,13 @@ impl Objects {
             Ok(_) => Ok(()),
             Err(fault) if fault.is_loss() => Err(fault),
             // A range beyond the end fails like any other request.
-            Err(fault) => match self.is_shorter(key, range.end).await {
-                true => Ok(()),
-                false => Err(fault),
-            },
+            Err(fault) => {
+                if self.is_shorter(key, range.end).await {
+                    Ok(())
+                } else {
+                    Err(fault)
+                }
+            }
         };
         is_short?;
         Err(damaged(key, "it is too short"))
@@ -304,10 +306,8 @@ impl Objects {
         segment: &RemoteSegment,
         offset: i64,
     ) -> Result<Bytes, Fault> {
-        let (key, (indexes, _)) = (
-            key(partition, segment, LOG),
-            self.indexes(partition, segment).await?,
-        );
+        let key = key(partition, segment, LOG);
+        let (indexes, _) = self.indexes(partition, segment).await?;
         let Some(chunk) = indexes.chunk_at(offset) else {
             return Ok(Bytes::new());
         };
@@ -364,10 +364,8 @@ mod tests {
             origin: None,
             ..RemoteSegment::clone(&segment(1, 10..20, &[(1, 0), (4, 15)]))
         };
-        let (name, bytes) = (
-            key(&partition, &written, MANIFEST),
-            manifest("c", &partition, &written),
-        );
+        let name = key(&partition, &written, MANIFEST);
+        let bytes = manifest("c", &partition, &written);
         assert_eq!(parse_manifest(&name, &bytes), Some(written.clone()));
         let other = key(&partition, &segment(2, 10..20, &[]), MANIFEST);
         assert_eq!(parse_manifest(&other, &bytes), None);

@@ -77,7 +77,9 @@ impl Mark {
     pub(crate) fn parse(fields: &Value) -> Option<Self> {
         Some(Self {
             list: TopicId(parse_id(&fields["list_id"])?),
-            offset: (fields["offset"].as_i64()).filter(|it| (0..i64::MAX).contains(it))?,
+            offset: fields["offset"]
+                .as_i64()
+                .filter(|it| (0..i64::MAX).contains(it))?,
             id: parse_id(&fields["id"])?,
             written_ms: fields["written_at_ms"].as_i64()?,
         })

@@ -97,7 +97,8 @@ impl TieredStorage {
 
     pub(crate) async fn claim(&self) -> Result<Owner, Fault> {
         self.check_writable()?;
-        let (config, cluster_id) = (self.links.options.startup_config(), &self.links.cluster_id);
+        let config = self.links.options.startup_config();
+        let cluster_id = &self.links.cluster_id;
         let store_id = match &self.location {
             // The same path may lead to another directory on each machine.
             StoreLocation::Directory(_) => random::random_uuid(),
@@ -146,7 +147,8 @@ impl TieredStorage {
     }
 
     async fn read_whole_list(&self) -> Result<Vec<Arc<Followed>>, Fault> {
-        let (mut all, freshness) = (Vec::new(), Freshness::After(clock::now()));
+        let mut all = Vec::new();
+        let freshness = Freshness::After(clock::now());
         if let Some((topic, count)) = self.list.topic() {
             for index in (0..).take(count) {
                 all.push(self.list.read((topic, index), freshness).await?);
@@ -165,8 +167,15 @@ impl TieredStorage {
     }
 
     pub(crate) fn read_only_reason(&self) -> Option<&'static str> {
-        let is_set = (self.links.options.startup_config()).remote_log_storage_read_only;
-        (self.links.is_rehearsal.then_some(REHEARSAL)).or_else(|| is_set.then_some(READ_ONLY))
+        let is_set = self
+            .links
+            .options
+            .startup_config()
+            .remote_log_storage_read_only;
+        self.links
+            .is_rehearsal
+            .then_some(REHEARSAL)
+            .or_else(|| is_set.then_some(READ_ONLY))
     }
 
     fn check_writable(&self) -> Result<(), Fault> {
@@ -186,7 +195,9 @@ impl TieredStorage {
             Some((begun, permit)) if clock::now() < begun + self.round_interval() => permit,
             Some(_) | None => self.permit().await?,
         };
-        (permit.sharing).map_or(Ok(permit.store_id), |it| Err(Fault::Sharing(it)))
+        permit
+            .sharing
+            .map_or(Ok(permit.store_id), |it| Err(Fault::Sharing(it)))
     }
 
     /// The last permit and when it was asked for, if it forbids deletions.
@@ -248,7 +259,7 @@ impl TieredStorage {
     /// one that shares it.
     async fn check_mark(&self, verdicts: &mut Verdicts) -> Result<Checked, Fault> {
         let result = self.judge_owner(verdicts).await;
-        let sharing = (result.as_ref()).map(|it| it.places.sharing(self.wait()));
+        let sharing = result.as_ref().map(|it| it.places.sharing(self.wait()));
         let needs_take_over = match sharing {
             Ok(sharing) => {
                 if std::mem::replace(&mut verdicts.was_sharing, sharing.is_some())
@@ -261,7 +272,9 @@ impl TieredStorage {
             Err(Fault::ReadOnly(_)) => true,
             Err(_) => return result,
         };
-        (self.ownership.needs_take_over).store(needs_take_over, Ordering::Relaxed);
+        self.ownership
+            .needs_take_over
+            .store(needs_take_over, Ordering::Relaxed);
         result
     }
 
@@ -274,12 +287,15 @@ impl TieredStorage {
         let lasting_refusal = match usage {
             _ if verdicts.accepted == Some(usage) => None,
             Usage::Unused => None,
-            Usage::Unknown => (self.is_store_ahead().await?).then(|| BEHIND.to_owned()),
+            Usage::Unknown => self.is_store_ahead().await?.then(|| BEHIND.to_owned()),
             Usage::Marked(mark) => match self.find_mark(mark).await? {
                 Some(address) => {
                     // An operator's mark has no address.
-                    let is_new =
-                        (self.ownership.at_start.get()).is_some_and(|it| it.usage != usage);
+                    let is_new = self
+                        .ownership
+                        .at_start
+                        .get()
+                        .is_some_and(|it| it.usage != usage);
                     verdicts.is_granted |= address.is_empty() && is_new;
                     self.find_original(address, verdicts).await
                 }
@@ -306,9 +322,12 @@ impl TieredStorage {
             places: &before.places,
             found_ms,
         });
-        let (broker, image) = ((self.links.node, self.links.place), self.metadata().image);
+        let broker = (self.links.node, self.links.place);
+        let image = self.metadata().image;
         let is_registered = |node| image.brokers.registration(node).is_some();
-        (owner.places).with_broker(broker, former, self.wait(), &is_registered)
+        owner
+            .places
+            .with_broker(broker, former, self.wait(), &is_registered)
     }
 
     /// Says where the original of this cluster runs, if the writer of a mark leads to it.
@@ -407,17 +426,19 @@ impl TieredStorage {
         if is_new && !owner.replace(&self.objects, usage, places.clone()).await? {
             return Err(Fault::Obsolete);
         }
-        (verdicts.accepted, verdicts.unwritten, verdicts.has_renewed) = (Some(usage), None, true);
+        verdicts.accepted = Some(usage);
+        verdicts.unwritten = None;
+        verdicts.has_renewed = true;
         Ok(())
     }
 
     async fn append_mark(&self, list: TopicId) -> Result<Mark, Fault> {
         let listener = self.links.brokers.listener_name();
-        let own = (self.links.advertised.iter()).find(|it| it.name == listener);
+        let own = self.links.advertised.iter().find(|it| it.name == listener);
         let address = own.map_or_else(String::new, |it| format!("{}:{}", it.host, it.port));
         let id = random::random_uuid();
         let record = owner::mark_record(list, id, self.links.node, &address);
-        let offset = (self.list.write((list, MARK_PARTITION), &[record])).await?;
+        let offset = self.list.write((list, MARK_PARTITION), &[record]).await?;
         Ok(Mark {
             list,
             offset,
@@ -431,7 +452,8 @@ impl TieredStorage {
     pub(crate) async fn check_and_renew_mark(&self) -> Result<Permit, Fault> {
         let attempt = || async {
             let mut verdicts = self.ownership.verdicts.lock().await;
-            let (begun, checked) = (clock::now(), self.check_mark(&mut verdicts).await?);
+            let begun = clock::now();
+            let checked = self.check_mark(&mut verdicts).await?;
             self.renew_mark(&checked, &mut verdicts).await?;
             let permit = self.permit_of(&checked);
             verdicts.last = Some((begun, Ok(permit)));

@@ -64,8 +64,10 @@ mod tests {
 
     #[tokio::test]
     async fn uploads_reuse_each_others_buffers_until_the_last_has_ended() {
-        let (buffers, slots) = (PartBuffers::default(), Slots::new());
-        let (first, second) = (buffers.share(), buffers.share());
+        let buffers = PartBuffers::default();
+        let slots = Slots::new();
+        let first = buffers.share();
+        let second = buffers.share();
         first.take(slots.take(1).await).bytes.push(7);
         drop(first);
         assert_eq!(second.take(slots.take(1).await).bytes, [7]);

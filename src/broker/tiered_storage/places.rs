@@ -153,7 +153,10 @@ impl Places {
         let has_stayed = |it: &mut OtherCluster| {
             !it.has_returned && !it.follows_another && it.has_broker(node, place)
         };
-        let left = (self.brokers.get(&node)).filter(|it| place.has_moved_from(**it));
+        let left = self
+            .brokers
+            .get(&node)
+            .filter(|it| place.has_moved_from(**it));
         if let Some(mut same) = next.other.take_if(has_stayed) {
             same.brokers.append(&mut next.brokers);
             next.brokers = same.brokers;
@@ -161,7 +164,10 @@ impl Places {
             // A node whose host changes at each start must delete at times, so only a further copy
             // begins a new wait where one has been running.
             let is_copy = left.files != place.files;
-            let begins = (self.other.as_ref()).is_none_or(|it| is_copy && !it.has_returned);
+            let begins = self
+                .other
+                .as_ref()
+                .is_none_or(|it| is_copy && !it.has_returned);
             if let Some(former) = former.filter(|_| begins && wait.delay_ms > 0) {
                 let brokers = former.places.brokers.clone();
                 next.brokers.retain(|id, it| brokers.get(id) != Some(it));
@@ -187,7 +193,10 @@ impl Places {
 
     /// The places after the two clusters have changed roles, if this broker is of the other one.
     pub(crate) fn after_return(&self, (node, place): (NodeId, Place), last: Mark) -> Option<Self> {
-        let other = (self.other.as_ref()).filter(|it| it.has_broker(node, place))?;
+        let other = self
+            .other
+            .as_ref()
+            .filter(|it| it.has_broker(node, place))?;
         Some(Self {
             brokers: other.brokers.clone(),
             other: Some(OtherCluster {
@@ -202,7 +211,10 @@ impl Places {
 
     /// The places of the only cluster that remains, whose list has some of the marks.
     pub fn after_take_over(&self, last: Option<Mark>, has_mark: &dyn Fn(Mark) -> bool) -> Self {
-        let other = (self.other.as_ref()).filter(|it| it.has_returned && has_mark(it.mark));
+        let other = self
+            .other
+            .as_ref()
+            .filter(|it| it.has_returned && has_mark(it.mark));
         let brokers = match other {
             _ if last.is_some_and(has_mark) => self.brokers.clone(),
             Some(other) => other.brokers.clone(),
@@ -299,7 +311,8 @@ mod tests {
     }
 
     fn broker(node: i32, files: u32) -> (NodeId, Place) {
-        let (directory, host) = (node.unsigned_abs(), u32::MAX);
+        let directory = node.unsigned_abs();
+        let host = u32::MAX;
         (
             NodeId(node),
             Place {
@@ -332,7 +345,8 @@ mod tests {
         }
 
         fn wait(&self) -> Wait {
-            let (now_ms, delay_ms) = (self.now_ms, DELAY_MS);
+            let now_ms = self.now_ms;
+            let delay_ms = DELAY_MS;
             Wait { now_ms, delay_ms }
         }
 
@@ -347,7 +361,10 @@ mod tests {
                 places,
                 found_ms: self.now_ms,
             });
-            self.stores((self.places).with_broker(broker, former, self.wait(), &|it| it.0 != 2));
+            self.stores(
+                self.places
+                    .with_broker(broker, former, self.wait(), &|it| it.0 != 2),
+            );
         }
 
         fn returns(&mut self, broker: (NodeId, Place)) -> bool {
@@ -359,7 +376,8 @@ mod tests {
             let mut fields = json!({});
             places.add_to(&mut fields);
             assert_eq!(Places::parse(&fields).as_ref(), Some(&places));
-            (self.places, self.marks) = (places, self.marks + 1);
+            self.places = places;
+            self.marks = self.marks + 1;
         }
 
         fn sharing(&self) -> Option<Sharing> {
@@ -430,7 +448,9 @@ mod tests {
         story.marks(broker(1, AWAY));
         story.returns(broker(1, HOME));
         let remaining = |own: i64| {
-            let places = (story.places).after_take_over(Some(mark(5)), &|it| it.offset == own);
+            let places = story
+                .places
+                .after_take_over(Some(mark(5)), &|it| it.offset == own);
             [HOME, AWAY].map(|it| places.brokers.get(&NodeId(1)) == Some(&broker(1, it).1))
         };
         assert_eq!(

@@ -25,7 +25,8 @@ pub(crate) struct Portion {
 impl Portion {
     /// Keeps the batches up to the one that reaches `share` bytes, if they can be verified.
     pub(crate) fn verify(self, share: usize, segment: &RemoteSegment) -> Option<Self> {
-        let (mut offsets, mut len) = (self.offsets.start..self.offsets.start, 0);
+        let mut offsets = self.offsets.start..self.offsets.start;
+        let mut len = 0;
         for batch in AnyBatches::new(&self.batches) {
             let batch = batch.ok()?;
             let header = batch.header(offsets.end);

@@ -23,7 +23,8 @@ impl TieredStorage {
         let prove = async {
             let mut last_proof = self.last_proof.lock().await;
             if last_proof.is_none_or(|begun| begun <= asked) {
-                let (begun, committed) = (clock::now(), self.committed_offset().await?);
+                let begun = clock::now();
+                let committed = self.committed_offset().await?;
                 let mut metadata = self.links.metadata.clone();
                 metadata
                     .wait_for(|it| it.end_offset >= committed)
@@ -46,10 +47,14 @@ impl TieredStorage {
         let mut state = self.describe_quorum().await?;
         // The first response of a voter may have waited in a buffer since before the freeze.
         for _ in 0..2 {
-            let (epoch, since_ms) = (state.leader_epoch, time_of(&state)?);
+            let epoch = state.leader_epoch;
+            let since_ms = time_of(&state)?;
             while !is_followed_since(&state, since_ms) {
                 clock::sleep(POLL_INTERVAL).await;
-                state = (self.describe_quorum().await).filter(|it| it.leader_epoch == epoch)?;
+                state = self
+                    .describe_quorum()
+                    .await
+                    .filter(|it| it.leader_epoch == epoch)?;
             }
         }
         // A new controller knows the high watermark only later, but its log has all that is committed.

@@ -50,7 +50,8 @@ impl LogBounds {
         covered.retain(|(start, end)| start < end && *start < self.local_start);
         covered.sort_unstable();
         covered.push((self.local_start, self.local_start));
-        let (mut reached, mut holes) = (self.start, Vec::new());
+        let mut reached = self.start;
+        let mut holes = Vec::new();
         for (start, end) in covered {
             holes.extend(Some(reached..start).filter(|it| !it.is_empty()));
             reached = reached.max(end);

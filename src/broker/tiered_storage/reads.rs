@@ -55,7 +55,8 @@ impl RemoteTier for TieredStorage {
         if let Some(reason) = hit.first_read
             && self.cache.share(self.cache_limit()).is_none()
         {
-            let (this, partition) = (self.clone(), partition.clone());
+            let this = self.clone();
+            let partition = partition.clone();
             let job = async move {
                 this.read_ahead(&partition, hit.end_offset, reason);
                 if reason == Reason::ReadAhead {
@@ -134,10 +135,8 @@ impl RemoteTier for TieredStorage {
     fn timestamp_near(&self, key: PartitionKey, offset: i64) -> Option<i64> {
         let cover = self.known_cover(key)?;
         let later = cover.from(offset);
-        let (piece, before) = (
-            later.first()?,
-            cover.pieces[..cover.pieces.len() - later.len()].last(),
-        );
+        let piece = later.first()?;
+        let before = cover.pieces[..cover.pieces.len() - later.len()].last();
         let last_ms = piece.segment.max_timestamp_ms;
         let first_ms = before.map_or(last_ms, |it| it.segment.max_timestamp_ms.min(last_ms));
         // Timestamps are assumed to rise evenly within a segment.
@@ -168,7 +167,8 @@ impl TieredStorage {
             return Box::pin(async { Err(RemoteFault::Pending) });
         };
         let (mut sender, receiver) = oneshot::channel();
-        let (this, lookup) = (self.clone(), lookup(self.clone(), partition.clone()));
+        let this = self.clone();
+        let lookup = lookup(self.clone(), partition.clone());
         let _ = self.reads.send(Box::pin(async move {
             let result = tokio::select! {
                 biased;
@@ -194,9 +194,10 @@ impl TieredStorage {
         }
         self.count(&partition.name.topic, Counter::FetchErrors, 1);
         self.report(NOT_READ, &partition.name, &fault);
-        match fault.is_loss() || matches!(fault, Fault::Hole(_)) {
-            true => RemoteFault::Unreadable,
-            false => RemoteFault::Pending,
+        if fault.is_loss() || matches!(fault, Fault::Hole(_)) {
+            RemoteFault::Unreadable
+        } else {
+            RemoteFault::Pending
         }
     }
 
@@ -210,7 +211,8 @@ impl TieredStorage {
         let key = partition.key();
         self.cache
             .begin(key, offset, jobs_max.try_into().unwrap_or(1))?;
-        let (this, partition) = (self.clone(), partition.clone());
+        let this = self.clone();
+        let partition = partition.clone();
         let _ = self.reads.send(Box::pin(async move {
             let result = this.download(&partition, offset, reason).await;
             let is_left_to_other_job = matches!(result, Ok(false));
@@ -238,9 +240,10 @@ impl TieredStorage {
     ) -> Result<Arc<Cover>, Fault> {
         self.store_id().await?;
         let cover = self.cover(partition, Freshness::Loaded).await?;
-        match cover.has_copies_of(from..end) {
-            true => Ok(cover),
-            false => self.cover(partition, Freshness::After(clock::now())).await,
+        if cover.has_copies_of(from..end) {
+            Ok(cover)
+        } else {
+            self.cover(partition, Freshness::After(clock::now())).await
         }
     }
 
@@ -250,10 +253,9 @@ impl TieredStorage {
     }
 
     fn cache_limit(&self) -> u64 {
-        (self
-            .options()
+        self.options()
             .config
-            .remote_log_index_file_cache_total_size_bytes)
+            .remote_log_index_file_cache_total_size_bytes
             .unsigned_abs()
     }
 
@@ -341,21 +343,24 @@ impl TieredStorage {
                     portion.end_position()..bytes.end,
                 ));
             }
-            (self.get_chunk(partition, piece, offset, bytes.clone())).await
+            self.get_chunk(partition, piece, offset, bytes.clone())
+                .await
         };
         let (indexes, portion) = self.avoid_if_lost(partition, piece, read.await)?;
         if portion.end_position() < bytes.end {
-            (self.cache).keep_portion_end(segment.id, portion.offsets.end, portion.end_position());
+            self.cache
+                .keep_portion_end(segment.id, portion.offsets.end, portion.end_position());
         }
         let download = cut_to_piece(&cover, piece, &indexes, offset, portion);
         let dirs = self.links.replicas.dirs().excerpt_dirs();
-        (self.cache.insert(
-            partition.key(),
-            (download, reason),
-            dirs,
-            self.cache_limit(),
-        ))
-        .await?;
+        self.cache
+            .insert(
+                partition.key(),
+                (download, reason),
+                dirs,
+                self.cache_limit(),
+            )
+            .await?;
         Ok(true)
     }
 
@@ -398,7 +403,8 @@ impl TieredStorage {
         share: Option<usize>,
     ) -> Result<Option<Portion>, Fault> {
         let key = objects::key(&name_of(partition), segment, LOG);
-        let (position, share) = (bytes.start, share.unwrap_or(CHUNK_BYTES));
+        let position = bytes.start;
+        let share = share.unwrap_or(CHUNK_BYTES);
         let middle = bytes.end.min(position + (share - 1 + PREFIX_BYTES) as u64);
         let first = self.get_batches(partition, &key, position..middle).await?;
         // A second request completes the last batch, which would otherwise be downloaded twice.
@@ -492,7 +498,8 @@ fn chunks_from(
     indexes_of: impl Fn(&Piece) -> Option<Arc<Indexes>>,
 ) -> impl Iterator<Item = (i64, u64)> {
     cover.from(offset).iter().flat_map(move |piece| {
-        let (start, size) = (offset.max(piece.offsets.start), piece.segment.size);
+        let start = offset.max(piece.offsets.start);
+        let size = piece.segment.size;
         let Some(indexes) = indexes_of(piece) else {
             let first = size.min(CHUNK_BYTES as u64);
             let rest = (size > first).then_some((start, size - first));
@@ -520,20 +527,25 @@ fn cut_to_piece(
     offset: i64,
     portion: Portion,
 ) -> Download {
-    let (chunk, batches) = (portion.offsets, portion.batches);
-    let (mut len, mut end_offset) = (batches.len(), chunk.end);
+    let chunk = portion.offsets;
+    let batches = portion.batches;
+    let mut len = batches.len();
+    let mut end_offset = chunk.end;
     if chunk.end > piece.offsets.end {
-        (len, end_offset) = (0, chunk.start);
+        len = 0;
+        end_offset = chunk.start;
         for batch in AnyBatches::new(&batches).map_while(Result::ok) {
             if batch.last_offset() >= piece.offsets.end {
                 break;
             }
-            (len, end_offset) = (len + batch.bytes().len(), batch.last_offset() + 1);
+            len = len + batch.bytes().len();
+            end_offset = batch.last_offset() + 1;
         }
     }
-    let (offsets, len) = match end_offset > offset {
-        true => (chunk.start.max(piece.offsets.start)..end_offset, len),
-        false => (offset..piece.offsets.end, 0),
+    let (offsets, len) = if end_offset > offset {
+        (chunk.start.max(piece.offsets.start)..end_offset, len)
+    } else {
+        (offset..piece.offsets.end, 0)
     };
     let aborted = indexes.aborted.iter().copied();
     let aborted =

@@ -57,9 +57,15 @@ impl TieredAtStart {
 /// Metadata that is older than the segments, or that was rebuilt since, may lack a topic that nobody
 /// has deleted (rule 5). Every broker starts after a rebuild, and so knows the topics that have survived it.
 fn fate_of(segments: &PartitionSegments, metadata: &PublishedImage, start: &TieredAtStart) -> Fate {
-    let (key, offset) = (segments.partition.key(), metadata.end_offset);
-    let seen_at = (start.topics.contains(&key.0)).then_some(start.metadata_offset);
-    let is_later = (segments.tiered_at.map(|at| at.max(seen_at.unwrap_or(at))))
+    let key = segments.partition.key();
+    let offset = metadata.end_offset;
+    let seen_at = start
+        .topics
+        .contains(&key.0)
+        .then_some(start.metadata_offset);
+    let is_later = segments
+        .tiered_at
+        .map(|at| at.max(seen_at.unwrap_or(at)))
         .is_some_and(|at| offset >= at && !spans_rebuild(at, offset));
     if segments.is_marked {
         Fate::Deleted
@@ -120,7 +126,8 @@ impl TieredStorage {
         place: PartitionKey,
         freshness: Freshness,
     ) -> Result<(), Fault> {
-        let (listed, metadata) = (self.list.read(place, freshness).await?, self.metadata());
+        let listed = self.list.read(place, freshness).await?;
+        let metadata = self.metadata();
         let due: Vec<_> = listed.with_state(|state| {
             let due = state
                 .partitions
@@ -154,7 +161,8 @@ impl TieredStorage {
 
     /// The first call must come before this broker serves clients.
     pub(crate) fn tiered_at_start(&self) -> &TieredAtStart {
-        (self.tiered_at_start).get_or_init(|| TieredAtStart::of(&self.metadata()))
+        self.tiered_at_start
+            .get_or_init(|| TieredAtStart::of(&self.metadata()))
     }
 
     async fn listed_segments(&self, key: PartitionKey) -> Result<PartitionSegments, Fault> {
@@ -163,11 +171,9 @@ impl TieredStorage {
     }
 
     async fn remove_objects_of(&self, segments: &PartitionSegments) -> Result<(), Fault> {
-        let (name, key, metadata) = (
-            &segments.partition,
-            segments.partition.key(),
-            self.metadata(),
-        );
+        let name = &segments.partition;
+        let key = segments.partition.key();
+        let metadata = self.metadata();
         let abandoned = segments
             .copying
             .values()
@@ -215,9 +221,10 @@ impl TieredStorage {
     ) -> Result<(), Fault> {
         let stores = Vec::from_iter(segments.into_iter().filter_map(|it| Some(it.origin?.store)));
         let own = self.verify_sole_owner().await?;
-        match stores.iter().all(|it| *it == own) {
-            true => Ok(()),
-            false => Err(Fault::other_store()),
+        if stores.iter().all(|it| *it == own) {
+            Ok(())
+        } else {
+            Err(Fault::other_store())
         }
     }
 
@@ -242,7 +249,8 @@ impl TieredStorage {
 
     /// Deletes all objects of a partition whose topic is deleted, also those that the list lacks.
     async fn purge(&self, segments: &PartitionSegments) -> Result<(), Fault> {
-        let (name, key) = (&segments.partition, segments.partition.key());
+        let name = &segments.partition;
+        let key = segments.partition.key();
         let state = |remote_partition_delete_state| {
             ListRecord::PartitionDelete(RemotePartitionDeleteMetadataRecord {
                 topic_id_partition: name.clone(),

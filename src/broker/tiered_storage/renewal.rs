@@ -24,10 +24,18 @@ const CHECKS_IN_MOVE_DELAY: u32 = 7;
 impl TieredStorage {
     /// Renews the mark when it is due. `round` signals each round of the other jobs.
     pub(crate) async fn keep_mark(&self, round: &Notify) {
-        let (due, mut metadata) = (&self.ownership.is_mark_due, self.links.metadata.clone());
-        let (mut list, mut ends, mut rounds) = (self.list_id(), self.sum_of_log_ends(), 0);
-        let (mut starts, mut checks) = (self.sum_of_broker_epochs(), 0_u8);
-        let delay_ms = (self.links.options.startup_config()).remote_log_storage_move_delay_ms;
+        let due = &self.ownership.is_mark_due;
+        let mut metadata = self.links.metadata.clone();
+        let mut list = self.list_id();
+        let mut ends = self.sum_of_log_ends();
+        let mut rounds = 0;
+        let mut starts = self.sum_of_broker_epochs();
+        let mut checks = 0_u8;
+        let delay_ms = self
+            .links
+            .options
+            .startup_config()
+            .remote_log_storage_move_delay_ms;
         let idle_max = Duration::from_millis(delay_ms.unsigned_abs()) / CHECKS_IN_MOVE_DELAY;
         let mut checked_at = clock::now();
         if self.is_read_only() {
@@ -46,13 +54,15 @@ impl TieredStorage {
             let mut may_have_moved = false;
             if has_changed || rounds >= ROUNDS_BETWEEN_MARKS {
                 let former_ends = std::mem::replace(&mut ends, self.sum_of_log_ends());
-                (has_changed, rounds) = (has_changed || former_ends != ends, 0);
+                has_changed = has_changed || former_ends != ends;
+                rounds = 0;
                 // The places change also in an idle cluster: when another broker or a copy starts, when
                 // a wait ends, and at a take-over.
                 let former_starts = std::mem::replace(&mut starts, self.sum_of_broker_epochs());
-                checks = match former_starts == starts {
-                    true => checks.saturating_sub(1),
-                    false => CHECKS_AFTER_START,
+                checks = if former_starts == starts {
+                    checks.saturating_sub(1)
+                } else {
+                    CHECKS_AFTER_START
                 };
                 let is_overdue = delay_ms > 0 && clock::now() - checked_at >= idle_max;
                 may_have_moved = list.is_some()

@@ -48,7 +48,8 @@ impl TieredStorage {
                 owner => Ok(owner),
             }
         };
-        let (store, is_mark_due) = (&self.location, &self.ownership.is_mark_due);
+        let store = &self.location;
+        let is_mark_due = &self.ownership.is_mark_due;
         is_mark_due.store(true, Ordering::Relaxed);
         let cause = match clock::timeout(START_TIMEOUT, find_owner).await {
             Ok(Ok(Some(owner))) => {
@@ -131,8 +132,10 @@ impl TieredStorage {
 
     async fn run_rounds(self: &Arc<Self>, signals: &[Notify]) {
         let interval = self.round_interval();
-        let (mut running, mut busy) = (FuturesUnordered::new(), BTreeSet::new());
-        let (mut next_round, mut metadata) = (clock::now(), self.links.metadata.clone());
+        let mut running = FuturesUnordered::new();
+        let mut busy = BTreeSet::new();
+        let mut next_round = clock::now();
+        let mut metadata = self.links.metadata.clone();
         let mut has_work = true;
         loop {
             let due = async {

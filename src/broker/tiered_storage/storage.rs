@@ -161,7 +161,10 @@ pub(crate) fn name_of(partition: &Partition) -> TopicIdPartitionEntry {
 
 /// Whether the topic of a partition exists and is tiered.
 pub(crate) fn is_tiered_in(image: &MetadataImage, (topic, _): PartitionKey) -> bool {
-    (image.topics.topic_by_id(topic)).is_some_and(|it| image.is_tiered(&it.name))
+    image
+        .topics
+        .topic_by_id(topic)
+        .is_some_and(|it| image.is_tiered(&it.name))
 }
 
 impl TieredStorage {
@@ -236,7 +239,9 @@ impl TieredStorage {
         } else {
             fitting.min(config.remote_log_manager_copier_thread_pool_size)
         };
-        (self.transfer_buffers.take(limit.max(TRANSFER_BUFFERS_MIN))).await
+        self.transfer_buffers
+            .take(limit.max(TRANSFER_BUFFERS_MIN))
+            .await
     }
 
     /// The copies of a replica's records. While the id of the store is unknown, those in any store.
@@ -251,7 +256,8 @@ impl TieredStorage {
             Box::pin(self.restore_epochs(partition.key(), &listed)).await?;
         }
         // The epochs are cut after the start has risen, so they reach down to this start.
-        let (epochs, log_start) = (log.epochs(), log.log_start_offset());
+        let epochs = log.epochs();
+        let log_start = log.log_start_offset();
         let store = *self.store_id.lock();
         // The upload of a later round must still see the damage, to replace the copy.
         let memory = DAMAGE_MEMORY.max(3 * self.round_interval());
@@ -338,7 +344,8 @@ impl TieredStorage {
         let known = self.with_view(partition, |view| {
             view.damaged.insert(segment.id, clock::now())
         });
-        let (start, end) = (segment.offsets.start, segment.offsets.end);
+        let start = segment.offsets.start;
+        let end = segment.offsets.end;
         // Records that are still on the disk are not lost, and are copied again.
         if known.is_none() && start < partition.reader().local_start().0 {
             warn!(partition = %partition.name, start, end, "a remote segment cannot be read; see docs/operate/tiered-storage.md#when-the-store-fails");
@@ -401,13 +408,14 @@ impl TieredStorage {
         records: &[ListRecord],
     ) -> Result<Arc<Followed>, Fault> {
         let appended = self.list.append(key, records).await;
-        (self.ownership.is_mark_due).store(true, Ordering::Relaxed);
+        self.ownership.is_mark_due.store(true, Ordering::Relaxed);
         appended
     }
 
     /// Logs a failure. In an outage all partitions fail in each round, so one line stands for all.
     pub(crate) fn report(&self, consequence: &'static str, partition: impl Display, fault: &Fault) {
-        let (now, store) = (clock::now(), &self.location);
+        let now = clock::now();
+        let store = &self.location;
         let is_due = !fault.is_expected() && {
             let mut logged = self.logged.lock();
             let kind = (consequence, fault.kind());
@@ -457,7 +465,8 @@ impl TieredStorage {
 
     /// The segments of deleted topics in the partitions of the list that this broker leads.
     pub fn lag_of_deleted_topics(&self) -> Amount {
-        let (list, mut lag) = (self.list_id(), Amount::default());
+        let list = self.list_id();
+        let mut lag = Amount::default();
         for (_, view) in self
             .views
             .lock()
@@ -479,10 +488,8 @@ impl TieredStorage {
         let log = partition.reader();
         let tiering = log.config().tiering?;
         partition.check_leader(-1).ok()?;
-        let (cover, log_start) = (
-            self.known_cover(partition.key()).unwrap_or_default(),
-            log.log_start_offset(),
-        );
+        let cover = self.known_cover(partition.key()).unwrap_or_default();
+        let log_start = log.log_start_offset();
         let mut closed = log.closed_segment_sizes();
         closed.retain(|(it, _)| {
             !tiering.is_read_only && !cover.has_copies_of(it.start.max(log_start)..it.end)

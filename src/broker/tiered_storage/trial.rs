@@ -60,7 +60,8 @@ async fn replace(objects: &Objects, key: &str) -> Outcome {
 async fn write_in_parts(objects: &Objects, key: &str) -> Outcome {
     let parts = [vec![b'-'; PART_BYTES].into(), SECOND.into()];
     objects.put_parts(key, stream::iter(parts.map(Ok))).await?;
-    let (border, (size, _)) = (PART_BYTES as u64, objects.head(key).await?);
+    let border = PART_BYTES as u64;
+    let (size, _) = objects.head(key).await?;
     let read = objects.get(key, border - 2..border + 3).await?;
     let is_joined = read == "--sec" && size == border + SECOND.len() as u64;
     ensure(is_joined, key, "it has other bytes than its parts")

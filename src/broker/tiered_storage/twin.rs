@@ -19,9 +19,10 @@ impl TieredStorage {
         let is_at =
             |node: NodeId, host: &str, port: i32| {
                 let registration = self.metadata().image.brokers.registration(node).cloned();
-                let endpoints = match node == self.links.node {
-                    true => &self.links.advertised,
-                    false => &registration.as_ref()?.endpoints,
+                let endpoints = if node == self.links.node {
+                    &self.links.advertised
+                } else {
+                    &registration.as_ref()?.endpoints
                 };
                 let mut endpoints = endpoints.iter();
                 Some(endpoints.any(|it| {
@@ -36,7 +37,10 @@ impl TieredStorage {
             }
             let host = if host.is_empty() { "localhost" } else { host };
             let client_id = format!("broker-{}-tiered", self.links.node);
-            let connecting = (self.links.brokers).connect(host, port, &client_id, QUESTION_TIMEOUT);
+            let connecting = self
+                .links
+                .brokers
+                .connect(host, port, &client_id, QUESTION_TIMEOUT);
             let request = MetadataRequest::default().with_topics(Some(Vec::new()));
             let response = connecting.await.ok()?.call(&request).await.ok()?;
             let mut brokers = response.brokers.iter();

@@ -44,7 +44,10 @@ fn check_duty(partition: &Partition, epoch: LeaderEpoch) -> Result<Tiering, Faul
 
 /// The end of the records that may be copied (rule 1).
 fn stable_end(partition: &Partition) -> i64 {
-    (partition.offsets().last_stable_offset).min(partition.reader().durable_offset())
+    partition
+        .offsets()
+        .last_stable_offset
+        .min(partition.reader().durable_offset())
 }
 
 impl TieredStorage {
@@ -106,10 +109,8 @@ impl TieredStorage {
 
     async fn due(&self, partition: &Partition, epoch: LeaderEpoch) -> Result<Vec<i64>, Fault> {
         let tiering = check_duty(partition, epoch)?;
-        let (local, cover) = (
-            partition.local_segments().await?,
-            self.cover(partition, Freshness::Loaded).await?,
-        );
+        let local = partition.local_segments().await?;
+        let cover = self.cover(partition, Freshness::Loaded).await?;
         let synced = partition.reader().durable_offset();
         if local
             .last()
@@ -180,7 +181,9 @@ impl TieredStorage {
         store: Uuid,
         closed: Arc<ClosedSegment>,
     ) -> Result<(), Fault> {
-        let (name, key, metadata) = (name_of(partition), partition.key(), self.metadata());
+        let name = name_of(partition);
+        let key = partition.key();
+        let metadata = self.metadata();
         if !is_tiered_in(&metadata.image, key) {
             return Err(Fault::Obsolete);
         }
@@ -226,7 +229,8 @@ impl TieredStorage {
         }
         is_finished?;
         self.count(&name.name, Counter::CopyBytes, segment.size);
-        let (start, last) = (segment.offsets.start, segment.offsets.end - 1);
+        let start = segment.offsets.start;
+        let last = segment.offsets.end - 1;
         info!(partition = %partition.name, start, last, bytes = segment.size, "copied a segment to remote storage");
         Ok(())
     }
@@ -241,7 +245,8 @@ impl TieredStorage {
         let name = name_of(partition);
         let key = |suffix| objects::key(&name, segment, suffix);
         let check = Mutex::new(PartCheck::new(&closed.chunks));
-        let (check, spares) = (&check, &self.part_buffers.share());
+        let check = &check;
+        let spares = &self.part_buffers.share();
         let read = |position| async move {
             let part = self
                 .read_part(partition, epoch, closed.clone(), position, spares)
@@ -300,7 +305,8 @@ impl TieredStorage {
 
 /// The leader epochs of the records in a segment, each with its first offset there.
 fn epochs_in(closed: &ClosedSegment) -> Vec<(i32, i64)> {
-    let (all, start) = (&closed.history.epochs, closed.offsets.start);
+    let all = &closed.history.epochs;
+    let start = closed.offsets.start;
     let first = all.partition_point(|it| it.1 <= start).saturating_sub(1);
     all[first..]
         .iter()

@@ -57,12 +57,15 @@ impl Founding {
         let jumps = 1 + last.generation - newest.id.generation;
         cut.counters = Counters {
             metadata_offset: newest.counters.metadata_offset + i64::from(jumps) * OFFSET_GAP,
-            leader_epoch: (newest.counters.leader_epoch)
+            leader_epoch: newest
+                .counters
+                .leader_epoch
                 .saturating_add(jumps.saturating_mul(LeaderEpoch::REBUILD_GAP)),
             producer_id: newest.counters.producer_id + i64::from(jumps) * OFFSET_GAP,
         };
         cut.writer = newest.writer;
-        (cut.cluster_id, cut.list_id) = (cluster_id, REHEARSAL_LIST_ID);
+        cut.cluster_id = cluster_id;
+        cut.list_id = REHEARSAL_LIST_ID;
         if !is_rehearsal {
             cut.id = CutId {
                 generation: last.generation + 1,
@@ -70,7 +73,8 @@ impl Founding {
                 number: last.number.max(cut.id.number) + 1,
             };
             cut.list_id = TopicId(random::random_uuid());
-            (cut.mark_offset, cut.mark_id) = (0, cut.list_id.0);
+            cut.mark_offset = 0;
+            cut.mark_id = cut.list_id.0;
             cut.unused_segments = unused_segments(&cut, catalog);
         }
         let restore = Restore {
@@ -96,7 +100,8 @@ impl Founding {
         config: BrokerConfig,
         progress: Progress<'_>,
     ) -> Result<(), Fault> {
-        let (cut, dirs) = (&self.cut, check_directories(&config)?);
+        let cut = &self.cut;
+        let dirs = check_directories(&config)?;
         let _locks: Vec<_> = dirs.iter().map(|it| claim(it)).collect::<Result<_, _>>()?;
         let identity = NodeIdentity {
             cluster_id: cut.cluster_id.clone(),
@@ -157,7 +162,8 @@ impl Founding {
         let paths = Vec::from_iter(config.data_dirs().iter().map(PathBuf::from));
         let (dirs, mut failed) = LogDirs::open(Disk, &paths, identity, FileLimits::of_process());
         failed.pop().map_or(Ok(()), |it| Err(it.fault))?;
-        let (node, options) = (NodeId(identity.node_id), Arc::new(Options::new(config)));
+        let node = NodeId(identity.node_id);
+        let options = Arc::new(Options::new(config));
         let replicas = Arc::new(ReplicaManager::new(node, options.clone(), dirs));
         replicas.load_logs(&self.image, &|_| false);
         let loader = Loader::new(&replicas, &self.image, options.startup_config())?;

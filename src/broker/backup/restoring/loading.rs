@@ -119,7 +119,8 @@ impl StateFile {
     }
 
     async fn write(&self, stage: &str) -> Result<(), Fault> {
-        let (path, text) = (self.path.clone(), format!("{}{stage}\n", self.prefix));
+        let path = self.path.clone();
+        let text = format!("{}{stage}\n", self.prefix);
         blocking(move || {
             Disk.write_atomically(&path, text.as_bytes())
                 .map_err(|why| Fault::Disk(path, why))
@@ -142,7 +143,8 @@ impl Loader {
         image: &Arc<MetadataImage>,
         config: &BrokerConfig,
     ) -> Result<Self, Fault> {
-        let (restore, mut partitions) = (image.restore().ok_or(Fault::Malformed)?, BTreeMap::new());
+        let restore = image.restore().ok_or(Fault::Malformed)?;
+        let mut partitions = BTreeMap::new();
         for (topic, index, _) in image
             .partitions_on_broker(NodeId(config.node_id))
             .filter(|it| restore.awaits_leader(it.2))
@@ -329,7 +331,8 @@ pub(super) struct Ending {
 impl Ending {
     /// An empty batch if the last records were removed, and a marker that aborts each open transaction.
     pub(super) fn batches(&self, partition: &Partition) -> Vec<u8> {
-        let (log_end, mut bytes) = (partition.reader().log_end_offset(), Vec::new());
+        let log_end = partition.reader().log_end_offset();
+        let mut bytes = Vec::new();
         if log_end < self.end {
             let latest = partition.reader().latest_epoch().map_or(-1, |it| it.0);
             bytes =

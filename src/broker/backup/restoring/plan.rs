@@ -91,10 +91,8 @@ impl Layout {
         now_ms: i64,
     ) -> Result<MetadataImage, Fault> {
         let saved = cut.image()?;
-        let (former, former_list) = (
-            Self::brokers_of(&saved),
-            saved.topics.topic_id(REMOTE_LOG_METADATA_TOPIC),
-        );
+        let former = Self::brokers_of(&saved);
+        let former_list = saved.topics.topic_id(REMOTE_LOG_METADATA_TOPIC);
         let new_id = |id: TopicId| {
             if Some(id) == former_list {
                 cut.list_id
@@ -102,7 +100,9 @@ impl Layout {
                 id
             }
         };
-        let (mut records, mut number, leader_epoch) = (saved.records(), 0, restore.epoch);
+        let mut records = saved.records();
+        let mut number = 0;
+        let leader_epoch = restore.epoch;
         records.retain(|it| !matches!(it, Record::Config(option) if !self.keeps(option)));
         for record in &mut records {
             if let Record::Topic(it) = record {
@@ -113,11 +113,9 @@ impl Layout {
                 it.replicas = self.place(&topic.name, number, &it.replicas, &former);
                 it.isr = it.replicas.iter().copied().take(1).collect();
                 it.directories = vec![DirectoryId::UNASSIGNED; it.replicas.len()];
-                (it.topic_id, it.leader_epoch, it.partition_epoch) = (
-                    new_id(topic.id),
-                    leader_epoch,
-                    PartitionEpoch(leader_epoch.0),
-                );
+                it.topic_id = new_id(topic.id);
+                it.leader_epoch = leader_epoch;
+                it.partition_epoch = PartitionEpoch(leader_epoch.0);
                 if !cut.is_complete {
                     // Groups may be beyond the end of the log, which is mended as after such an election.
                     it.unclean_elections.push(UncleanElection {

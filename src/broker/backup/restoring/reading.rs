@@ -121,9 +121,11 @@ impl<'a> Selection<'a> {
             })
         };
         Box::pin(async move {
-            let (mut done, total) = (0, self.bytes());
+            let mut done = 0;
+            let total = self.bytes();
             while let Some((object, owner)) = objects.next().await {
-                let (mut object, mut batches) = (object?, Batches::new());
+                let mut object = object?;
+                let mut batches = Batches::new();
                 done += ((object.len() + key::OVERHEAD) as u64).cast_signed();
                 while let Some(slice) = Slice::take(&mut object) {
                     let at = owner.or_else(|| tails.get(&slice.tail).copied());
@@ -154,9 +156,11 @@ impl<'a> Selection<'a> {
         out: mpsc::Sender<Batches>,
         progress: Progress<'_>,
     ) -> Result<(), Fault> {
-        let (mut done, total) = (0, self.segment_bytes());
+        let mut done = 0;
+        let total = self.segment_bytes();
         for (at, log) in self.logs.iter().enumerate() {
-            let (mut offset, epochs) = (log.log_start, log.epochs());
+            let mut offset = log.log_start;
+            let epochs = log.epochs();
             for segment in log.segments() {
                 // After an unclean election, a segment may go on with records that the log has replaced.
                 let end = segment

@@ -49,11 +49,9 @@ impl Append {
     /// Appends as the leader, and waits for the followers.
     pub fn apply(self, partition: Arc<Partition>) -> BoxFuture<'static, Result<(), Fault>> {
         Box::pin(async move {
-            let (role, log_start, target) = (
-                partition.check_leader(-1)?,
-                self.log_start,
-                partition.clone(),
-            );
+            let role = partition.check_leader(-1)?;
+            let log_start = self.log_start;
+            let target = partition.clone();
             let epoch = role.leader_epoch;
             blocking(move || {
                 Ok(target
@@ -92,10 +90,8 @@ impl Append {
             }
             .batches(partition));
         }
-        let (new, mut bytes) = (
-            &self.batches[bytes_below(&self.batches, log_end)..],
-            Vec::new(),
-        );
+        let new = &self.batches[bytes_below(&self.batches, log_end)..];
+        let mut bytes = Vec::new();
         for batch in AnyBatches::new(new) {
             let intact = batch
                 .ok()

@@ -84,7 +84,8 @@ impl Backup {
 
     async fn schedule(&self, context: &Context, tasks: &[Task]) -> Schedule {
         let age = Duration::from_millis(context.age_ms.unsigned_abs());
-        let (spare_time, mut backlog_bytes) = (pacing::spare_time(self.interval(), age), 0);
+        let spare_time = pacing::spare_time(self.interval(), age);
+        let mut backlog_bytes = 0;
         for Task { position, log } in tasks {
             let start = log.copy.end.max(position.local_start);
             // The copy of this log meets the same faults, and reports them.
@@ -132,7 +133,9 @@ struct Source {
 
 impl Copier<'_> {
     async fn run(mut self, tasks: &mut [Task]) -> Saved {
-        let (mut saved, begun, mut whole) = (Saved::default(), clock::now(), Vec::new());
+        let mut saved = Saved::default();
+        let begun = clock::now();
+        let mut whole = Vec::new();
         // Copies that only need their newest batches must not fall behind a large one.
         tasks.sort_by_key(|it| !it.log.copy.was_whole);
         for Task { position, log } in tasks {
@@ -148,7 +151,8 @@ impl Copier<'_> {
         }
         if !saved.is_out_of_time {
             // The objects of renewals queue behind the paced ones, so their time begins after those.
-            let (busy, start) = (clock::now() - begun, clock::now().max(self.paced_until));
+            let busy = clock::now() - begun;
+            let start = clock::now().max(self.paced_until);
             let age = Duration::from_millis(self.context.age_ms.unsigned_abs()) + (start - begun);
             let spare = (self.backup.interval() + DELAY_MAX).saturating_sub(age);
             self.deadline = start + spare.min(RENEWAL_TIME + busy).clamp(RENEWAL_TIME, TIME_MAX);
@@ -197,13 +201,11 @@ impl Copier<'_> {
     /// Drops what the log no longer has on its disk, and notes its remote segments. Returns false if
     /// they have changed since the cut.
     async fn fit_to_log(&self, source: &Source, log: &mut SavedLog) -> Result<bool, Fault> {
-        let (
-            Source {
-                partition,
-                position,
-            },
-            tiered,
-        ) = (source, &self.backup.tiered);
+        let Source {
+            partition,
+            position,
+        } = source;
+        let tiered = &self.backup.tiered;
         let epochs = partition.reader().epochs();
         partition.check_leader(position.epoch)?;
         let has_prefix = |end: i64, epoch| {
@@ -270,7 +272,8 @@ impl Copier<'_> {
 
     /// The part of a copy with which its renewal begins, if one is due.
     fn due_renewal(&self, source: &Source, copy: &LogCopy) -> Option<LogCopy> {
-        let (size, context) = (source.size(), &self.context);
+        let size = source.size();
+        let context = &self.context;
         let is_wasteful = |bytes| bytes > 2 * size + WASTE_BYTES_MAX;
         let was_compacted = source.is_compacted() && copy.batch_bytes > size;
         // Packs that are newer than the last change have nothing that was deleted, so an idle cluster rests.
@@ -302,7 +305,8 @@ impl Copier<'_> {
         copy: &mut LogCopy,
         own_bytes_min: u64,
     ) -> Result<bool, Fault> {
-        let (end, mut may_begin_again) = (source.position.end, !copy.is_empty());
+        let end = source.position.end;
+        let mut may_begin_again = !copy.is_empty();
         let has_news = copy.end < end;
         while copy.end < end && self.has_time() {
             let is_affordable =
@@ -327,7 +331,8 @@ impl Copier<'_> {
             }
         }
         if copy.end == end && !copy.is_empty() && (has_news || !copy.was_whole) {
-            (copy.was_whole, copy.whole_ms) = (true, self.context.time_ms);
+            copy.was_whole = true;
+            copy.whole_ms = self.context.time_ms;
         }
         Ok(copy.end == end)
     }
@@ -337,7 +342,8 @@ impl Copier<'_> {
         source: &Source,
         copy: &mut LogCopy,
     ) -> Result<Verdict, Fault> {
-        let (mut own, mut result) = (self.shared.sibling(), Ok(Verdict::Fits));
+        let mut own = self.shared.sibling();
+        let mut result = Ok(Verdict::Fits);
         while matches!(result, Ok(Verdict::Fits))
             && copy.end < source.position.end
             && own.bytes() < OWN_BYTES_MAX
@@ -346,7 +352,9 @@ impl Copier<'_> {
             result = self.add_slice(source, copy, Some(&mut own)).await;
         }
         let pack = Some(own.finish().await).filter(|it| it.objects > 0);
-        let (end, last_epoch, batch_bytes) = (copy.end, copy.last_epoch, copy.batch_bytes);
+        let end = copy.end;
+        let last_epoch = copy.last_epoch;
+        let batch_bytes = copy.batch_bytes;
         copy.own.extend(pack.map(|pack| OwnPack {
             pack,
             end,
@@ -363,13 +371,11 @@ impl Copier<'_> {
         copy: &mut LogCopy,
         own: Option<&mut PackWriter>,
     ) -> Result<Verdict, Fault> {
-        let (
-            Source {
-                partition,
-                position,
-            },
-            time_ms,
-        ) = (source, self.context.time_ms);
+        let Source {
+            partition,
+            position,
+        } = source;
+        let time_ms = self.context.time_ms;
         let Some((mut slice, has_gaps)) = source.read(copy.end..position.end).await? else {
             return Ok(Verdict::Later);
         };
@@ -381,8 +387,9 @@ impl Copier<'_> {
         partition.check_leader(position.epoch)?;
         if copy.is_empty() {
             copy.first_size = source.size();
-            (copy.since_ms, copy.first_epoch, copy.first_compactions) =
-                (time_ms, position.epoch, position.compactions);
+            copy.since_ms = time_ms;
+            copy.first_epoch = position.epoch;
+            copy.first_compactions = position.compactions;
         }
         if has_gaps && source.is_compacted() {
             let cleaner = Cleaner {
@@ -409,8 +416,9 @@ impl Copier<'_> {
             slice.tail = copy.tail.id;
         }
         own.unwrap_or(&mut self.shared).add(&slice).await;
-        (copy.end, copy.last_epoch, copy.batch_bytes) =
-            (slice.offsets.end, last_epoch, copy.batch_bytes + bytes);
+        copy.end = slice.offsets.end;
+        copy.last_epoch = last_epoch;
+        copy.batch_bytes = copy.batch_bytes + bytes;
         Ok(Verdict::Fits)
     }
 }
@@ -426,7 +434,8 @@ impl Source {
 
     /// About the size of the batches from an offset to the end of the cut.
     async fn bytes_from(&self, offset: i64) -> Result<u64, Fault> {
-        let (log, end) = (self.partition.reader(), self.position.end);
+        let log = self.partition.reader();
+        let end = self.position.end;
         Ok(
             match self
                 .partition
@@ -446,7 +455,8 @@ impl Source {
 
     /// The first batches of a range, and whether they lack records; `None` if they have left the disk.
     async fn read(&self, offsets: Range<i64>) -> Result<Option<(Slice, bool)>, Fault> {
-        let (log, dir) = (self.partition.reader().clone(), self.partition.dir());
+        let log = self.partition.reader().clone();
+        let dir = self.partition.dir();
         let read = self.partition.run_blocking_read(move || {
             let bytes = match log.locate_on_disk(&ReadRange::new(offsets.clone(), SLICE_BYTES))? {
                 LookupResult::Slice(slice) => slice.read().with_path(dir.path())?,
@@ -463,7 +473,9 @@ impl Source {
 
 /// A damaged batch would show only at a restore, when the intact replicas are gone.
 fn checked_slice(mut bytes: Vec<u8>, offsets: Range<i64>) -> Result<(Slice, bool), Fault> {
-    let (mut len, mut end, mut has_gaps) = (0, offsets.start, false);
+    let mut len = 0;
+    let mut end = offsets.start;
+    let mut has_gaps = false;
     for batch in AnyBatches::new(&bytes) {
         let batch = batch
             .ok()
@@ -476,10 +488,12 @@ fn checked_slice(mut bytes: Vec<u8>, offsets: Range<i64>) -> Result<(Slice, bool
             return Err(Fault::Batch(end));
         }
         has_gaps |= header.base_offset > end || header.records_count <= header.last_offset_delta;
-        (len, end) = (len + batch.bytes().len(), header.next_offset());
+        len = len + batch.bytes().len();
+        end = header.next_offset();
     }
     if bytes.is_empty() {
-        (end, has_gaps) = (offsets.end, true);
+        end = offsets.end;
+        has_gaps = true;
     } else if len == 0 {
         return Err(Fault::Batch(end));
     }

@@ -49,7 +49,8 @@ impl Moment {
         this.ask_all(backup, Step::Starts, round).await;
         // Commits must not wait for a cut that cannot be complete.
         this.check(image);
-        let (starts, is_pausing) = (std::mem::take(&mut this.reports), this.flaw.is_none());
+        let starts = std::mem::take(&mut this.reports);
+        let is_pausing = this.flaw.is_none();
         if is_pausing {
             this.ask_all(backup, Step::PauseCommits, round).await;
         }
@@ -66,7 +67,8 @@ impl Moment {
         for (key, (_, it)) in &mut this.reports {
             // A partition that is new since the first step had begun at 0, in epoch 0.
             let first = starts.get(key).map(|it| it.1).unwrap_or_default();
-            (it.log_start, it.local_start) = (first.log_start, first.local_start);
+            it.log_start = first.log_start;
+            it.local_start = first.local_start;
             if first.epoch != it.epoch || first.end < 0 {
                 it.end = -1;
             }
@@ -149,7 +151,8 @@ fn step_of(topic: &str) -> Option<Step> {
 /// The bounds of the partitions that this broker should lead.
 pub(super) fn positions(tiered: &TieredStorage, step: Step) -> Vec<Position> {
     // No replica is ahead of this image, so a partition that it lacks has no records here.
-    let (links, mut positions) = (&tiered.links, Vec::new());
+    let links = &tiered.links;
+    let mut positions = Vec::new();
     let image = links.quorum.image().borrow().image.clone();
     let is_asked =
         |topic: &str| step_of(topic).is_some_and(|it| it == step || step == Step::Starts);

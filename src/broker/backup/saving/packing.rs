@@ -74,10 +74,8 @@ impl PackWriter {
     }
 
     async fn send(&mut self) {
-        let (key, object) = (
-            self.pack.key(self.pack.objects),
-            std::mem::take(&mut self.object),
-        );
+        let key = self.pack.key(self.pack.objects);
+        let object = std::mem::take(&mut self.object);
         self.pack.objects += 1;
         self.pack.bytes += ((object.len() + key::OVERHEAD) as u64).cast_signed();
         // A failed upload ends the whole round of this broker.
@@ -108,10 +106,12 @@ impl Backup {
         let proven = 2_usize.saturating_pow((*self.successes.lock()).into());
         let all =
             stream::iter([first]).chain(stream::poll_fn(|context| uploads.poll_recv(context)));
-        let (mut keys, mut next_position) = (Vec::new(), 0);
+        let mut keys = Vec::new();
+        let mut next_position = 0;
         // An object waits before its encryption, and so holds back the reads for later ones too.
         let when_due = |upload: Upload| {
-            let (schedule, position) = (schedule.clone(), next_position);
+            let schedule = schedule.clone();
+            let position = next_position;
             next_position += upload.1.len() as u64;
             async move {
                 schedule.clone().wait_for(position).await;

@@ -73,13 +73,14 @@ struct Rounds<'a> {
 
 impl Backup {
     pub(super) async fn coordinate(&self) {
-        let (mut metadata, mut failures) =
-            (self.tiered.links.metadata.clone(), Failures::default());
+        let mut metadata = self.tiered.links.metadata.clone();
+        let mut failures = Failures::default();
         loop {
             let image = metadata.borrow_and_update().image.clone();
             if let Some(term) = self.term_in(&image) {
                 drop(image);
-                let (findings, has_new_cut) = (&Mutex::default(), &Notify::new());
+                let findings = &Mutex::default();
+                let has_new_cut = &Notify::new();
                 let age = self.age().map(|it| (clock::now(), millis(it)));
                 let rounds = Rounds {
                     backup: self,
@@ -140,9 +141,11 @@ impl Backup {
 
 impl Rounds<'_> {
     async fn run(mut self) {
-        let (mut failures, mut is_first) = (Failures::default(), true);
+        let mut failures = Failures::default();
+        let mut is_first = true;
         loop {
-            let (begun, interval) = (clock::now(), self.backup.interval());
+            let begun = clock::now();
+            let interval = self.backup.interval();
             let urgent = self.backup.urgent_round.lock().take();
             let result = tokio::select! {
                 biased;
@@ -229,12 +232,10 @@ impl Rounds<'_> {
 
     /// Continues the backup in the store, if it is that of this cluster.
     async fn read_store(&mut self) -> Result<CutId, Fault> {
-        let (
-            Backup {
-                archive, tiered, ..
-            },
-            (list_id, epoch),
-        ) = (self.backup, self.term);
+        let Backup {
+            archive, tiered, ..
+        } = self.backup;
+        let (list_id, epoch) = self.term;
         let catalog = archive.list(CUTS).await?;
         let mut last = archive.read_newest(&catalog).await?.unwrap_or_else(|| Cut {
             list_id,
@@ -264,15 +265,13 @@ impl Rounds<'_> {
                 epoch,
                 ..newest
             };
-            (last, self.age) = (
-                Cut {
-                    id: newest,
-                    list_id,
-                    counters: last.counters,
-                    ..Cut::default()
-                },
-                None,
-            );
+            last = Cut {
+                id: newest,
+                list_id,
+                counters: last.counters,
+                ..Cut::default()
+            };
+            self.age = None;
         }
         last.store_id = store_id;
         if is_own
@@ -317,7 +316,10 @@ impl Rounds<'_> {
 
     /// Another cluster may have written cuts, so the store must be read again.
     fn forget_store(&mut self) {
-        (self.next_id, self.unwritten, self.age, self.marked) = (None, None, None, None);
+        self.next_id = None;
+        self.unwritten = None;
+        self.age = None;
+        self.marked = None;
     }
 
     /// Fails unless the store has a complete cut of the present state afterwards.
@@ -334,22 +336,20 @@ impl Rounds<'_> {
             let findings = self.findings.lock();
             (findings.last.clone(), findings.lost.clone())
         };
-        let (begun, mut cut) = (
-            clock::now(),
-            Cut {
-                id,
-                time_ms: clock::wall_ms(),
-                unused_segments: Vec::new(),
-                ..Cut::clone(&last)
-            },
-        );
+        let begun = clock::now();
+        let mut cut = Cut {
+            id,
+            time_ms: clock::wall_ms(),
+            unused_segments: Vec::new(),
+            ..Cut::clone(&last)
+        };
         cut.forget(&lost);
         if cut.logs != last.logs {
             self.age = None;
         }
         let flaw = self.fill(&mut cut).await;
-        (cut.is_complete, cut.cluster_id) =
-            (flaw.is_none(), self.backup.tiered.links.cluster_id.clone());
+        cut.is_complete = flaw.is_none();
+        cut.cluster_id = self.backup.tiered.links.cluster_id.clone();
         if !cut.has_state_of(&last) {
             cut.changed_ms = cut.time_ms;
         }
@@ -371,7 +371,8 @@ impl Rounds<'_> {
 
     /// Brings a cut up to the present. Returns why it is not complete.
     async fn fill(&mut self, cut: &mut Cut) -> Option<Fault> {
-        let (backup, tiered) = (self.backup, &self.backup.tiered);
+        let backup = self.backup;
+        let tiered = &self.backup.tiered;
         let mut moment = Moment::find(backup, &tiered.metadata().image).await;
         let mut logs = BTreeMap::from_iter(cut.logs.drain(..).map(|it| (it.partition.key(), it)));
         let saves = self.tasks(cut, &moment, &logs).into_iter();
@@ -443,7 +444,8 @@ impl Rounds<'_> {
             age_ms: self.age_ms(),
             renew_before_ms: cut.time_ms - renewal_age_ms.max(10 * millis(self.backup.interval())),
         };
-        let (image, mut saves) = (self.backup.tiered.metadata().image, BTreeMap::new());
+        let image = self.backup.tiered.metadata().image;
+        let mut saves = BTreeMap::new();
         for (key, &(broker, position)) in moment.reports.iter().filter(|it| it.1.1.end >= 0) {
             if let Some(topic) = image
                 .topics
@@ -476,7 +478,8 @@ impl Rounds<'_> {
         }
         self.marked = renews_mark.then(clock::now).or(self.marked);
         if let Some(mark) = self.backup.tiered.last_mark().await {
-            (cut.mark_offset, cut.mark_id) = (mark.offset, mark.id);
+            cut.mark_offset = mark.offset;
+            cut.mark_id = mark.id;
         }
         // Somebody may have emptied the store, which must not wait for the next sweep to show.
         let last = self.findings.lock().last.name();
@@ -554,7 +557,8 @@ impl Failures {
                 .logged
                 .is_none_or(|at| clock::now() >= at + LOG_INTERVAL)
         {
-            (self.logged, self.is_reported) = (Some(clock::now()), true);
+            self.logged = Some(clock::now());
+            self.is_reported = true;
             error!("the backup is not up to date: {fault}");
         } else {
             debug!("the backup is not up to date: {fault}");

@@ -71,7 +71,8 @@ impl Backup {
         transactions: Arc<TxnCoordinator>,
         tasks: &Tasks,
     ) -> Arc<Self> {
-        let (links, (jobs, waiting)) = (&tiered.links, mpsc::channel(WAITING_JOBS_MAX));
+        let links = &tiered.links;
+        let (jobs, waiting) = mpsc::channel(WAITING_JOBS_MAX);
         let pool = ConnectionPool::new(
             links.brokers.clone(),
             format!("broker-{}-backup", links.node),
@@ -93,7 +94,8 @@ impl Backup {
             is_urgent: Notify::new(),
             urgent_round: Mutex::default(),
         });
-        let (this, group) = (backup.clone(), tasks.clone());
+        let this = backup.clone();
+        let group = tasks.clone();
         let run = async move {
             let work = async { tokio::join!(Box::pin(this.coordinate()), run_jobs(waiting)) };
             group.until_stopped(work).await;
@@ -127,7 +129,8 @@ impl Backup {
 
     /// Answers the coordinator on another broker. The work ends if the caller stops waiting.
     pub fn answer(self: Arc<Self>, request: Bytes) -> BoxFuture<'static, Result<Vec<u8>, Fault>> {
-        let (jobs, (mut sender, receiver)) = (self.jobs.clone(), oneshot::channel());
+        let jobs = self.jobs.clone();
+        let (mut sender, receiver) = oneshot::channel();
         let job = Box::pin(async move {
             tokio::select! {
                 biased;
@@ -191,7 +194,8 @@ impl Backup {
         let (step, body) = request.split_first().ok_or(Fault::Malformed)?;
         let step = *Step::ALL.get(usize::from(*step)).ok_or(Fault::Malformed)?;
         let round = || {
-            let (round, node) = (decode::<Round>(body)?, self.tiered.links.node);
+            let round = decode::<Round>(body)?;
+            let node = self.tiered.links.node;
             if ![-1, node.0].contains(&round.receiver) {
                 return Err(Fault::OtherBroker(node));
             }
@@ -217,7 +221,8 @@ impl Backup {
     }
 
     async fn pause_commits(&self, round: Uuid) -> Result<(), Fault> {
-        let ((paused, is_paused), (resume, mut resumed)) = (oneshot::channel(), oneshot::channel());
+        let (paused, is_paused) = oneshot::channel();
+        let (resume, mut resumed) = oneshot::channel();
         *self.pause.lock() = Some((round, resume));
         let transactions = self.transactions.clone();
         let job = async move {

@@ -109,7 +109,8 @@ impl Backup {
             }
         }
         self.delete(term, catalog.garbage(horizon, &used)).await?;
-        let (kept, mut findings) = ([&spared, later].concat(), findings.lock());
+        let kept = [&spared, later].concat();
+        let mut findings = findings.lock();
         findings.oldest = kept.iter().map(|it| it.id).min();
         findings.oldest_ms = kept
             .iter()

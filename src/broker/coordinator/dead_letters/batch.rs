@@ -199,9 +199,10 @@ impl<'a, I: Iterator<Item = (i64, &'a DeadRange)>> Builder<'a, I> {
     fn add_original(&mut self, offset: i64, content: Content<'_>) -> Option<()> {
         // Compaction may have removed the records before this one.
         self.add_bare_letters(offset.saturating_sub(1))?;
-        match self.offsets.peek()?.0 == offset {
-            true => self.add(content),
-            false => Some(()),
+        if self.offsets.peek()?.0 == offset {
+            self.add(content)
+        } else {
+            Some(())
         }
     }
 
@@ -236,7 +237,10 @@ impl<'a, I: Iterator<Item = (i64, &'a DeadRange)>> Builder<'a, I> {
         ]
         .map(|(name, value)| (name.as_bytes(), Some(value.as_bytes())));
         // A compacted topic refuses a record without a key, and takes one without a value for a deletion.
-        let own_key = (self.rules.is_compacted).then(|| format!("{group}:{source}:{offset}"));
+        let own_key = self
+            .rules
+            .is_compacted
+            .then(|| format!("{group}:{source}:{offset}"));
         let append = |batch: &mut BatchBuilder, [key, value]: Content<'_>| {
             let stand_in = own_key.as_ref().map(String::as_bytes);
             let value = value.or_else(|| stand_in.map(|_| &[][..]));
@@ -254,7 +258,8 @@ impl<'a, I: Iterator<Item = (i64, &'a DeadRange)>> Builder<'a, I> {
                 }
             }
         }
-        (self.count, self.next_offset) = (self.count + 1, offset.saturating_add(1));
+        self.count = self.count + 1;
+        self.next_offset = offset.saturating_add(1);
         Some(())
     }
 }

@@ -154,7 +154,8 @@ impl DeadLetterWriter {
             return Ok(());
         };
         failures.fetch_add(1, Ordering::Relaxed);
-        let (group, partition) = (&*key.group, &letters.source);
+        let group = &*key.group;
+        let partition = &letters.source;
         if self.failure_log.is_due() {
             warn!(
                 group, %partition, %topic,
@@ -193,10 +194,12 @@ impl DeadLetterWriter {
             let _permit = self.batches.acquire().await;
             let batch = self.next_batch(source, letters, rules).await?;
             let size = batch.bytes.len();
-            let written = match target.leader == self.node {
-                _ if batch.count == 0 => Ok(()),
-                true => self.append(&target, batch.bytes).await,
-                false => self.produce(&target, batch.bytes).await,
+            let written = if batch.count == 0 {
+                Ok(())
+            } else if target.leader == self.node {
+                self.append(&target, batch.bytes).await
+            } else {
+                self.produce(&target, batch.bytes).await
             };
             match written {
                 // The leader may have a lower limit, or a codec that enlarges the batch.
@@ -206,14 +209,16 @@ impl DeadLetterWriter {
                 Err(failure) => return Err(failure),
                 Ok(()) => {
                     self.counts[0].fetch_add(batch.count, Ordering::Relaxed);
-                    (letters.next_offset, rules) = (batch.next_offset, target.rules);
+                    letters.next_offset = batch.next_offset;
+                    rules = target.rules;
                 }
             }
         }
     }
 
     fn target(&self, name: &Arc<str>, source_index: i32) -> Result<Target, Failure> {
-        let (image, options) = ((self.leaders.image)(), self.options.current());
+        let image = (self.leaders.image)();
+        let options = self.options.current();
         let prefix = &options.config.errors_deadletterqueue_topic_name_prefix;
         if !name.starts_with(prefix.as_str()) || name.starts_with("__") {
             return Err(Failure::Prefix);
@@ -242,7 +247,12 @@ impl DeadLetterWriter {
 
     /// Creates the topic if the options allow that. Waits a while until this broker has applied it.
     async fn create_topic(&self, name: &Arc<str>, source_index: i32) -> Result<(), Failure> {
-        if !(self.options.current().config).errors_deadletterqueue_auto_create_topics_enable {
+        if !self
+            .options
+            .current()
+            .config
+            .errors_deadletterqueue_auto_create_topics_enable
+        {
             return Err(Failure::Missing);
         }
         let options = [
@@ -286,7 +296,8 @@ impl DeadLetterWriter {
             }
             found => !matches!(found, Err(Failure::Missing)),
         };
-        let (deadline, mut backoff) = (clock::now() + TIMEOUT, Backoff::doubling(POLL_DELAY));
+        let deadline = clock::now() + TIMEOUT;
+        let mut backoff = Backoff::doubling(POLL_DELAY);
         while !is_served() && clock::now() < deadline {
             clock::sleep(backoff.next_delay(64 * POLL_DELAY)).await;
         }
@@ -303,12 +314,15 @@ impl DeadLetterWriter {
         let partition = self.replicas.partition(source, letters.source.partition);
         let partition = partition.ok_or(Failure::NoSource)?;
         // Retention may have deleted the first records, but not the others.
-        let first = (letters.next_offset).max(partition.offsets().log_start_offset);
+        let first = letters
+            .next_offset
+            .max(partition.offsets().log_start_offset);
         let source =
             partition.wait_for_record_source(first, Access::Sequential, clock::now() + TIMEOUT);
         let source = source.await.map_err(|_| Failure::NoSource)?;
         let _permit = self.reads.acquire().await;
-        let (log, letters) = (partition.clone(), letters.clone());
+        let log = partition.clone();
+        let letters = letters.clone();
         let build = move || {
             let (reader, first) = source.reader_and_offset();
             let first = first.max(log.offsets().log_start_offset);

@@ -18,7 +18,8 @@ fn joins_and_leaves(group: &mut GroupScenario) {
 #[test]
 fn a_classic_rebalance_has_its_cause_and_the_member_that_rejoined_late() {
     let (mut group, members) = stable_group(2);
-    let (leader, slow) = (&members[0], &members[1]);
+    let leader = &members[0];
+    let slow = &members[1];
     group.sends(JoinGroup {
         reason: Some(arc("new topics")),
         ..join_group_request(leader, &group.join_options)

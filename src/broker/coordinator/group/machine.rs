@@ -258,9 +258,10 @@ impl GroupMachine {
         if !records.is_empty() && !(self.settings.has_memory_for)(records) {
             return Err(ErrorCode::CoordinatorNotAvailable.into());
         }
-        match records.iter().all(|record| self.fits(record)) {
-            true => Ok(()),
-            false => Err(ErrorCode::UnknownServerError.into()),
+        if records.iter().all(|record| self.fits(record)) {
+            Ok(())
+        } else {
+            Err(ErrorCode::UnknownServerError.into())
         }
     }
 

@@ -47,9 +47,10 @@ impl GroupMachine {
         member: &Arc<str>,
         leaving: &LeavingMember,
     ) -> Cause {
-        let reason = match leaving.member.is_empty() {
-            true => Reason::RemovedByAdministrator,
-            false => Reason::Left,
+        let reason = if leaving.member.is_empty() {
+            Reason::RemovedByAdministrator
+        } else {
+            Reason::Left
         };
         let cause = self.cause(group, member, reason);
         cause.with_client_reason(leaving.reason.as_ref())
@@ -60,8 +61,10 @@ impl GroupMachine {
         let (now, Some(group)) = (ctx.now.instant, self.groups.get(id)) else {
             return;
         };
-        let (protocol, reason) = (group.kind(), cause.reason.text());
-        let (member, client_reason) = (cause.member.as_deref(), cause.client_reason.as_deref());
+        let protocol = group.kind();
+        let reason = cause.reason.text();
+        let member = cause.member.as_deref();
+        let client_reason = cause.client_reason.as_deref();
         let client_id = cause.client.as_ref().map(|client| &*client.id);
         let host = cause.client.as_ref().map(|client| &*client.host);
         if let Some(rebalance) = self.rebalances.get_mut(id) {
@@ -165,7 +168,9 @@ impl GroupMachine {
         let before = self.consumer(id);
         let (old_epoch, old_size) = before.map_or((0, 0), |it| (it.epoch, it.members.len()));
         let old = before.and_then(|group| group.members.get(member)).cloned();
-        let (id, member, client_reason) = (id.clone(), member.clone(), client_reason.cloned());
+        let id = id.clone();
+        let member = member.clone();
+        let client_reason = client_reason.cloned();
         self.once_appended(ctx, move |machine, ctx| {
             let Some(group) = machine.consumer(&id) else {
                 return;

@@ -70,9 +70,10 @@ fn a_refused_assignment_does_not_end_the_rebalance() {
     group.sleeps(secs(6));
     let joined = group.join_result(joins_first).unwrap();
     group.join_result(joins_second).unwrap();
-    let (leader, follower) = match joined.leader == first {
-        true => (first, second),
-        false => (second, first),
+    let (leader, follower) = if joined.leader == first {
+        (first, second)
+    } else {
+        (second, first)
     };
     let waits = group.sends_sync(&follower, 1);
     let assignments = |text: &'static str| -> Vec<(Arc<str>, Bytes)> {

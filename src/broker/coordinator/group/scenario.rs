@@ -300,9 +300,10 @@ impl GroupScenario {
                 }
             };
             assert_eq!(joined.error, ErrorCode::None);
-            match joined.leader == member {
-                true => members.insert(0, member),
-                false => members.push(member),
+            if joined.leader == member {
+                members.insert(0, member)
+            } else {
+                members.push(member)
             }
         }
         self.sync_all(&members);
@@ -313,7 +314,8 @@ impl GroupScenario {
     pub(super) fn sync_all(&mut self, members: &[Arc<str>]) {
         let group = self.group.clone();
         let group = self.scenario.machine.classic(&group).unwrap();
-        let (leader, generation) = (group.leader.clone().unwrap(), group.generation);
+        let leader = group.leader.clone().unwrap();
+        let generation = group.generation;
         let mut waiting = Vec::new();
         for member in members.iter().filter(|member| **member != leader) {
             waiting.push((member, self.sends_sync(member, generation)));

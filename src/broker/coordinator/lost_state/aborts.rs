@@ -60,7 +60,8 @@ impl MarkerWriter {
         open: ActiveProducer,
         condition: TransactionVerification,
     ) -> Result<(), ErrorCode> {
-        let (id, epoch) = (ProducerId(open.producer_id), open.epoch);
+        let id = ProducerId(open.producer_id);
+        let epoch = open.epoch;
         let marker = Marker {
             producer: ProducerEpoch { id, epoch },
             commit: false,

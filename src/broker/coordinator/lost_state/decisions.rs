@@ -41,7 +41,8 @@ mod tests {
 
     #[tokio::test]
     async fn no_two_decisions_of_a_producer_have_the_same_time() {
-        let (decisions, mut last_ms) = (LastDecisions::default(), 0);
+        let decisions = LastDecisions::default();
+        let mut last_ms = 0;
         for _ in 0..20 {
             decisions.wait_for_turn(ProducerId(1)).await;
             assert_ne!(std::mem::replace(&mut last_ms, clock::wall_ms()), last_ms);

@@ -71,10 +71,8 @@ impl TxnCoordinator {
         state: &Partition,
         request: &FindKnown,
     ) -> Option<(CoordinatorEpoch, Vec<i32>)> {
-        let (partition, epoch) = (
-            state.name.partition,
-            state.check_leader(-1).ok()?.leader_epoch.0,
-        );
+        let partition = state.name.partition;
+        let epoch = state.check_leader(-1).ok()?.leader_epoch.0;
         let mut known = Vec::new();
         // An empty partition needs no state machine.
         if state.reader().log_end_offset() > 0 {

@@ -30,11 +30,13 @@ struct Suspect {
 impl TxnCoordinator {
     /// Never ends, and sleeps while no transaction is open.
     pub(crate) async fn abort_orphans(self: Arc<Self>) {
-        let (markers, mut ends) = (self.markers(), BTreeMap::new());
+        let markers = self.markers();
+        let mut ends = BTreeMap::new();
         loop {
             let partitions = markers.replicas.next_check_of_transactions().await;
             let has_lost_state = has_lost_state(&(markers.leaders.image)());
-            let (earlier_ends, mut suspects) = (std::mem::take(&mut ends), Vec::new());
+            let earlier_ends = std::mem::take(&mut ends);
+            let mut suspects = Vec::new();
             for partition in partitions {
                 let (Ok(role), log) = (partition.check_leader(-1), partition.reader()) else {
                     continue;
@@ -97,7 +99,11 @@ impl TxnCoordinator {
 
 fn has_lost_state(image: &MetadataImage) -> bool {
     let topic = image.topics.topic_by_name(TRANSACTION_STATE_TOPIC);
-    topic.is_some_and(|it| (it.partitions.values()).any(|it| !it.unclean_elections.is_empty()))
+    topic.is_some_and(|it| {
+        it.partitions
+            .values()
+            .any(|it| !it.unclean_elections.is_empty())
+    })
 }
 
 fn has_all_coordinators(image: &MetadataImage, findings: &[Findings]) -> bool {
@@ -105,6 +111,9 @@ fn has_all_coordinators(image: &MetadataImage, findings: &[Findings]) -> bool {
     let answered = BTreeSet::from_iter(coordinators.map(|it| (it.partition, it.epoch)));
     let topic = image.topics.topic_by_name(TRANSACTION_STATE_TOPIC);
     topic.is_some_and(|topic| {
-        (topic.partitions.iter()).all(|(index, it)| answered.contains(&(*index, it.leader_epoch.0)))
+        topic
+            .partitions
+            .iter()
+            .all(|(index, it)| answered.contains(&(*index, it.leader_epoch.0)))
     })
 }

@@ -73,7 +73,8 @@ impl ShareCoordinator {
         let updates = config.share_coordinator_snapshot_update_records_per_snapshot;
         let snapshot_interval = time(config.share_coordinator_cold_partition_snapshot_interval_ms);
         let prune_interval = time(config.share_coordinator_state_topic_prune_interval_ms);
-        let (for_shards, for_keys) = (image.clone(), image.clone());
+        let for_shards = image.clone();
+        let for_keys = image.clone();
         let leader_epoch =
             Arc::new(move |key: &SharePartitionKey| key.leader_epoch_in(&for_keys()));
         let new_machine = move |partition: &Arc<Partition>| {

@@ -108,7 +108,9 @@ impl Machine for StateMachine {
             JournalEntry::Record(StateRecord::Snapshot(key, Some(value))) => {
                 let state = self.state_for_replay(key, offset);
                 state.highest_leader_epoch = state.highest_leader_epoch.max(value.leader_epoch);
-                (state.value, state.snapshot_offset, state.updates) = (value.clone(), offset, 0);
+                state.value = value.clone();
+                state.snapshot_offset = offset;
+                state.updates = 0;
             }
             JournalEntry::Record(StateRecord::Update(key, update)) => {
                 let state = self.state_for_replay(key, offset);
@@ -135,7 +137,8 @@ impl Machine for StateMachine {
         }
         self.pruning_due = None;
         // The effect runs once the snapshots that replace the older records are committed.
-        let (index, offset) = (self.index, self.first_needed_offset(now));
+        let index = self.index;
+        let offset = self.first_needed_offset(now);
         Outcome {
             effects: vec![Prune { index, offset }],
             ..Outcome::default()
@@ -280,9 +283,10 @@ impl StateMachine {
                 format!("{operation} operation on uninitialized share partition not allowed.");
             Refusal::new(ErrorCode::InvalidRequest, why)
         })?;
-        match state.highest_leader_epoch > leader_epoch {
-            true => Err(ErrorCode::FencedLeaderEpoch.into()),
-            false => Ok(state),
+        if state.highest_leader_epoch > leader_epoch {
+            Err(ErrorCode::FencedLeaderEpoch.into())
+        } else {
+            Ok(state)
         }
     }
 
@@ -355,7 +359,8 @@ impl StateMachine {
         let snapshots = i64::try_from(self.states.len()).unwrap_or(i64::MAX);
         let limit = settings.records_per_round.max(snapshots.saturating_mul(10));
         if now.end_offset - self.round_end_offset > limit {
-            (self.snapshots_due, self.pruning_due) = (Some(now.instant), Some(now.instant));
+            self.snapshots_due = Some(now.instant);
+            self.pruning_due = Some(now.instant);
         }
         self.snapshots_due
             .get_or_insert(now.instant + settings.snapshot_interval);
@@ -440,7 +445,8 @@ fn without_lost_tail(
         it.last_offset = it.last_offset.min(end - 1);
         it.first_offset < end
     });
-    (value.leader_epoch, value.start_offset) = (leader_epoch, old.start_offset.min(end));
+    value.leader_epoch = leader_epoch;
+    value.start_offset = old.start_offset.min(end);
     // The next write of the leader has the exact number.
     value.delivery_complete_count = 0;
     Some(value)

@@ -335,7 +335,8 @@ fn the_states_in_a_deleted_topic_are_deleted_also_if_the_log_refuses_that_at_fir
 fn a_replay_from_any_offset_up_to_the_pruned_one_yields_the_same_state() {
     for seed in 0..40 {
         println!("seed {seed}");
-        let (mut story, mut random) = (Story::new(), TestRng(seed));
+        let mut story = Story::new();
+        let mut random = TestRng(seed);
         for step in 0..200 {
             let key = key(random.next_below(4).try_into().unwrap());
             let first = step + i64::try_from(random.next_below(20)).unwrap();

@@ -151,7 +151,8 @@ impl Persister {
                 let route = (self.route(key), key.group.clone());
                 by_route.entry(route).or_default().push(at);
             }
-            let (mut positions, mut attempts) = (Vec::new(), Vec::new());
+            let mut positions = Vec::new();
+            let mut attempts = Vec::new();
             for ((route, _), all) in by_route {
                 for chunk in all.chunks(CALLS_PER_MESSAGE) {
                     positions.extend_from_slice(chunk);
@@ -161,12 +162,11 @@ impl Persister {
             }
             let outcomes = join_all(attempts).await;
             for (at, result) in positions.into_iter().zip(outcomes.into_iter().flatten()) {
-                results[at] = match self.is_final(calls[at].key(), &result) {
-                    true => result,
-                    false => {
-                        open.push(at);
-                        result.map_err(not_available)
-                    }
+                results[at] = if self.is_final(calls[at].key(), &result) {
+                    result
+                } else {
+                    open.push(at);
+                    result.map_err(not_available)
                 };
             }
             if open.is_empty() || !retries.wait(self).await {
@@ -291,7 +291,8 @@ impl Retries {
 
     /// Waits for the next attempt; false if there is none.
     async fn wait(&mut self, persister: &Persister) -> bool {
-        let (now, tasks) = (clock::now(), &persister.coordinator.shards.tasks);
+        let now = clock::now();
+        let tasks = &persister.coordinator.shards.tasks;
         if now >= *self.deadline.get_or_insert(now + RETRY_TIME) || tasks.is_stopping() {
             return false;
         }

@@ -85,7 +85,8 @@ async fn a_local_write_is_stored_in_its_first_poll_and_survives_a_reload() {
         .map(|it| it.unwrap().start_offset)
         .collect();
     assert_eq!(starts, [7, 6, 7, 4, 3, 2, 1, 0]);
-    let (key, leader_epoch) = (key(5), LeaderEpoch(0));
+    let key = key(5);
+    let leader_epoch = LeaderEpoch(0);
     let state = persister
         .read(ReadState {
             key,
@@ -113,7 +114,8 @@ async fn requests_fail_in_the_end_if_the_topic_cannot_be_created() {
 
 #[tokio::test]
 async fn writes_behind_another_are_merged_in_order_within_their_epochs() {
-    let (queues, gate) = (Arc::new(WriteQueues::new(Tasks::new())), Gate::new());
+    let queues = Arc::new(WriteQueues::new(Tasks::new()));
+    let gate = Gate::new();
     let one = |offset| write(key(0), offset, &[range(offset, offset, 2, 1)]);
     let of_next_leader = WriteState {
         leader_epoch: LeaderEpoch(1),
@@ -140,7 +142,8 @@ async fn writes_behind_another_are_merged_in_order_within_their_epochs() {
 #[tokio::test]
 async fn waiting_writes_fail_when_the_node_stops() {
     let tasks = Tasks::new();
-    let (queues, gate) = (Arc::new(WriteQueues::new(tasks.clone())), Gate::new());
+    let queues = Arc::new(WriteQueues::new(tasks.clone()));
+    let gate = Gate::new();
     let [first, second] = [1, 2].map(|start| push(&queues, &gate, write(key(0), start, &[])));
     drop(first);
     tasks.stop_and_wait().await;
@@ -153,7 +156,8 @@ async fn waiting_writes_fail_when_the_node_stops() {
 
 #[tokio::test]
 async fn writes_to_one_broker_share_a_message_and_get_their_own_results() {
-    let (outboxes, gate) = (Arc::new(Outboxes::new(Tasks::new())), Gate::new());
+    let outboxes = Arc::new(Outboxes::new(Tasks::new()));
+    let gate = Gate::new();
     let result_for = |partition: i32| match partition % 2 {
         0 => Ok(()),
         _ => Err(ErrorCode::FencedStateEpoch.into()),

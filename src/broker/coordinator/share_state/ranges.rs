@@ -110,7 +110,8 @@ pub(super) mod tests {
         for seed in 0..3000 {
             let mut random = TestRng(seed);
             let mut below = |bound| i8::try_from(random.next_below(bound)).unwrap();
-            let (start, count) = (i64::from(below(12)) - 1, below(9));
+            let start = i64::from(below(12)) - 1;
+            let count = below(9);
             let ranges = (0..count).map(|_| {
                 let first = i64::from(below(40));
                 let last = first + i64::from(below(12)) - 1;
@@ -132,7 +133,8 @@ pub(super) mod tests {
 
     #[test]
     fn ranges_may_reach_the_limits_of_an_offset() {
-        let (min, max) = (i64::MIN, i64::MAX);
+        let min = i64::MIN;
+        let max = i64::MAX;
         let ranges = vec![
             range(max, max, 2, 1),
             range(min, max, 0, 1),

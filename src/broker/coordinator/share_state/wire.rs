@@ -82,7 +82,8 @@ macro_rules! state_call {
                     for call in calls {
                         let partition = push_default(&mut topic.partitions);
                         partition.partition = call.key().partition;
-                        let ($this, $asking) = (*call, partition);
+                        let $this = *call;
+                        let $asking = partition;
                         $to_request;
                     }
                 }
@@ -90,7 +91,8 @@ macro_rules! state_call {
             }
 
             fn from_message(message: &$message) -> Vec<Self> {
-                let (group, mut calls) = (Arc::<str>::from(&*message.group_id), Vec::new());
+                let group = Arc::<str>::from(&*message.group_id);
+                let mut calls = Vec::new();
                 if group.is_empty() || message.topics.iter().any(|it| it.partitions.is_empty()) {
                     return calls;
                 }
@@ -184,7 +186,8 @@ state_call! {
             batches: it.state_batches.iter().map(from_read_batch).collect(),
         },
         |state, it| {
-            (it.state_epoch, it.start_offset) = (state.state_epoch, state.start_offset);
+            it.state_epoch = state.state_epoch;
+            it.start_offset = state.start_offset;
             it.state_batches = state.batches.iter().map(to_read_batch).collect();
         };
 }
@@ -200,7 +203,8 @@ state_call! {
             batches: it.state_batches.clone(),
         },
         |call, it| {
-            (it.state_epoch, it.leader_epoch) = (call.state_epoch, call.leader_epoch.0);
+            it.state_epoch = call.state_epoch;
+            it.leader_epoch = call.leader_epoch.0;
             it.start_offset = call.start_offset;
             it.delivery_complete_count = call.delivery_complete_count;
             it.state_batches.clone_from(&call.batches);
@@ -225,7 +229,8 @@ state_call! {
             delivery_complete_count: it.delivery_complete_count,
         },
         |summary, it| {
-            (it.state_epoch, it.leader_epoch) = (summary.state_epoch, summary.leader_epoch.0);
+            it.state_epoch = summary.state_epoch;
+            it.leader_epoch = summary.leader_epoch.0;
             it.start_offset = summary.start_offset;
             it.delivery_complete_count = summary.delivery_complete_count;
         };

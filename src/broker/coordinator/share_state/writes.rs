@@ -231,7 +231,8 @@ impl Outboxes {
         S: Fn(Vec<WriteState>) -> F + Send + 'static,
         F: Future<Output = Vec<Written>> + Send + 'static,
     {
-        let (address, (sender, receiver)) = ((node, write.key.group.clone()), oneshot::channel());
+        let address = (node, write.key.group.clone());
+        let (sender, receiver) = oneshot::channel();
         let needs_sender = {
             let mut boxes = self.boxes.lock();
             let outbox = boxes.entry(address.clone()).or_default();

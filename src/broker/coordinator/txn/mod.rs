@@ -127,9 +127,10 @@ impl TxnMachine {
             Some(known) => known.initialized(request, (self.settings.version)())?,
             None => TxnMetadata::new(request)?,
         };
-        let result = match next.stored.state == TxnState::Empty {
-            true => Ok(next.producer()),
-            false => Err(ErrorCode::ConcurrentTransactions.into()),
+        let result = if next.stored.state == TxnState::Empty {
+            Ok(next.producer())
+        } else {
+            Err(ErrorCode::ConcurrentTransactions.into())
         };
         self.write(step, &request.transactional_id, next);
         result
@@ -142,14 +143,13 @@ impl TxnMachine {
     ) -> Result<Vec<ErrorCode>, ErrorCode> {
         let known = self.known(&request.transactional_id)?;
         let next = known.with_partitions(request, step.now.wall_ms)?;
-        let codes =
-            request
-                .partitions
-                .iter()
-                .map(|it| match next.is_some() || known.stored.contains(it) {
-                    true => ErrorCode::None,
-                    false => ErrorCode::TransactionAbortable,
-                });
+        let codes = request.partitions.iter().map(|it| {
+            if next.is_some() || known.stored.contains(it) {
+                ErrorCode::None
+            } else {
+                ErrorCode::TransactionAbortable
+            }
+        });
         let codes = codes.collect();
         if let Some(next) = next {
             self.write(step, &request.transactional_id, next);
@@ -182,13 +182,14 @@ impl TxnMachine {
     fn await_completion(&mut self, step: &mut Step, request_id: RequestId, id: &Arc<str>) {
         self.waiting.entry(id.clone()).or_default().push(request_id);
         let state = self.ids.get(id).map(|it| it.stored.state);
-        match matches!(state, Some(TxnState::Prepare { .. })) {
-            true => self.schedule(
+        if matches!(state, Some(TxnState::Prepare { .. })) {
+            self.schedule(
                 Deadline::Waiting(id.clone()),
                 step.now,
                 self.settings.completion_wait,
-            ),
-            false => self.end_waiting(step, id),
+            )
+        } else {
+            self.end_waiting(step, id)
         }
     }
 
@@ -216,12 +217,14 @@ impl TxnMachine {
         let asked = BTreeSet::from_iter(open.iter().map(|it| it.producer_id));
         let owners = self.ids.iter().map(|it| (it.1.stored.producer_id.0, it));
         let owners = BTreeMap::from_iter(owners.filter(|it| asked.contains(&it.0)));
-        let (mut known, mut fenced) = (Vec::new(), BTreeMap::new());
+        let mut known = Vec::new();
+        let mut fenced = BTreeMap::new();
         for (position, open) in (0..).zip(&**open) {
             let Some(&(id, metadata)) = owners.get(&open.producer_id) else {
                 continue;
             };
-            let (stored, until) = (&metadata.stored, self.unconfirmed.get(id));
+            let stored = &metadata.stored;
+            let until = self.unconfirmed.get(id);
             let is_current = open.epoch == stored.producer_epoch;
             if matches!(stored.state, TxnState::Ongoing | TxnState::Prepare { .. }) {
                 let partition = TopicPartition::new(open.topic.clone(), open.partition);
@@ -248,7 +251,8 @@ impl TxnMachine {
     }
 
     fn raise_epoch(&mut self, step: &mut Step, request: &RaiseEpoch) -> Result<(), ErrorCode> {
-        let (id, version) = (&request.transactional_id, (self.settings.version)());
+        let id = &request.transactional_id;
+        let version = (self.settings.version)();
         if let Some(known) = self.ids.get(id)
             && let Some(next) = known.raised_above(request.logged, version)?
         {
@@ -280,7 +284,8 @@ impl TxnMachine {
     }
 
     fn abort_timed_out(&mut self, step: &mut Step) {
-        let (earlier, mut late) = (std::mem::take(&mut self.first_checks), Vec::new());
+        let earlier = std::mem::take(&mut self.first_checks);
+        let mut late = Vec::new();
         for (id, TxnMetadata { stored }) in &self.ids {
             if stored.state != TxnState::Ongoing {
                 continue;
@@ -288,9 +293,13 @@ impl TxnMachine {
             let same = earlier.get(id).filter(|it| it.0 == stored.started_ms);
             let first_check = same.map_or(step.now.instant, |it| it.1);
             let seen_ms = (step.now.instant - first_check).as_millis();
-            let age_ms = (step.now.age_ms(stored.started_ms)).max(seen_ms.try_into().unwrap_or(0));
+            let age_ms = step
+                .now
+                .age_ms(stored.started_ms)
+                .max(seen_ms.try_into().unwrap_or(0));
             late.extend((age_ms > stored.timeout_ms.into()).then(|| id.clone()));
-            (self.first_checks).insert(id.clone(), (stored.started_ms, first_check));
+            self.first_checks
+                .insert(id.clone(), (stored.started_ms, first_check));
         }
         if !self.first_checks.is_empty() {
             self.schedule_checks(step.now);

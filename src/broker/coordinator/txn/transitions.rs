@@ -131,7 +131,9 @@ impl TxnMetadata {
         request: &EndTransaction,
         now_ms: i64,
     ) -> Result<Option<Self>, NotBumped> {
-        let (own, sender, state) = (self.producer(), request.producer, self.stored.state);
+        let own = self.producer();
+        let sender = request.producer;
+        let state = self.stored.state;
         if self.awaits_next_id(sender) {
             return Err(ConcurrentTransactions.into());
         }
@@ -139,9 +141,10 @@ impl TxnMetadata {
         if sender.id != own.id && !was_replaced {
             return Err(InvalidProducerIdMapping.into());
         }
-        let sent_last_decision = match request.bumps_epoch {
-            true => was_replaced || sender.epoch.checked_add(1) == Some(own.epoch),
-            false => sender == own,
+        let sent_last_decision = if request.bumps_epoch {
+            was_replaced || sender.epoch.checked_add(1) == Some(own.epoch)
+        } else {
+            sender == own
         };
         match state {
             TxnState::Prepare { commit } | TxnState::Complete { commit }
@@ -181,7 +184,8 @@ impl TxnMetadata {
     pub(super) fn fenced(&self, version: i16) -> Self {
         let mut next = self.prepared(false, true);
         if version < EPOCH_BUMP_VERSION {
-            (next.stored.client_version, next.stored.last_epoch) = (0, NO_EPOCH);
+            next.stored.client_version = 0;
+            next.stored.last_epoch = NO_EPOCH;
         }
         next
     }

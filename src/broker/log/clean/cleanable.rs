@@ -93,13 +93,15 @@ pub(crate) fn cleanable_range(
 ) -> CleanableRange {
     let known = offsets.cleaner_offset.unwrap_or(offsets.log_start);
     // The checkpoint is ignored if it is outside the log, after record deletion or data loss.
-    let first_dirty = match (offsets.log_start..=offsets.log_end).contains(&known) {
-        true => known,
-        false => offsets.log_start,
+    let first_dirty = if (offsets.log_start..=offsets.log_end).contains(&known) {
+        known
+    } else {
+        offsets.log_start
     };
-    let dirty = match first_dirty < offsets.active_base {
-        true => &closed[segment_index_of(closed, first_dirty)..],
-        false => &[],
+    let dirty = if first_dirty < offsets.active_base {
+        &closed[segment_index_of(closed, first_dirty)..]
+    } else {
+        &[]
     };
     let too_young = |one: &&ClosedSegment| {
         config.min_lag_ms > 0 && one.newest_ms > offsets.now_ms.saturating_sub(config.min_lag_ms)

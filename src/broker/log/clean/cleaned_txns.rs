@@ -76,9 +76,10 @@ impl CleanedTxns {
                 Some((_, false)) | None => (false, None),
             },
         };
-        match kept {
-            true => MarkerDecision::Keep(aborted),
-            false => MarkerDecision::Obsolete,
+        if kept {
+            MarkerDecision::Keep(aborted)
+        } else {
+            MarkerDecision::Obsolete
         }
     }
 

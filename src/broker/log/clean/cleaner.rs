@@ -117,14 +117,16 @@ impl LogReader {
         let (active, closed) = segments.split_last().expect("a log has a segment");
         let wants_first = config.max_compaction_lag_ms != i64::MAX;
         let describe = |(segment, next): (&Arc<Segment>, &Arc<Segment>)| {
-            let newest_ms = match config.min_compaction_lag_ms > 0 {
-                true => ages.aged(segment.largest_timestamp_ms()?, next.base_offset - 1),
-                false => -1,
+            let newest_ms = if config.min_compaction_lag_ms > 0 {
+                ages.aged(segment.largest_timestamp_ms()?, next.base_offset - 1)
+            } else {
+                -1
             };
             let is_dirty = cleaned_to.is_none_or(|offset| segment.base_offset >= offset);
-            let first = match wants_first && is_dirty {
-                true => segment.first_batch()?,
-                false => None,
+            let first = if wants_first && is_dirty {
+                segment.first_batch()?
+            } else {
+                None
             };
             Ok(ClosedSegment {
                 base_offset: segment.base_offset,
@@ -245,7 +247,8 @@ fn build_offset_map(
     closed: &[Arc<Segment>],
     stats: &mut CompactionStats,
 ) -> Result<OffsetMap, CleaningError> {
-    let (start, end) = (job.range.first_dirty, job.range.first_uncleanable);
+    let start = job.range.first_dirty;
+    let end = job.range.first_uncleanable;
     // The number of offsets is an upper bound for the number of keys.
     let offsets = u64::try_from(end - start).unwrap_or(0);
     let mut map = OffsetMap::new(job.memory.map_bytes, job.memory.load_factor, offsets);
@@ -289,9 +292,10 @@ impl OffsetMapBuilder<'_> {
         segment: &Segment,
     ) -> Result<bool, CleaningError> {
         let chunk = job.memory.io_bytes.max(IO_BYTES_MIN);
-        let mut scan = match segment.base_offset < self.start {
-            true => segment.scan_near(self.start, chunk)?,
-            false => segment.scan_from(0, chunk)?,
+        let mut scan = if segment.base_offset < self.start {
+            segment.scan_near(self.start, chunk)?
+        } else {
+            segment.scan_from(0, chunk)?
         };
         while let Some(found) = segment.next_batch(&mut scan)? {
             if (job.throttle)(found.size) == CleaningSignal::Stop {

@@ -102,7 +102,8 @@ fn the_newest_record_of_each_key_keeps_its_offset() {
     let dir = TempDir::new();
     let log = open(&dir);
     for n in 0..60 {
-        let (a, b) = (format!("k{}", n % 7), format!("other-{}", n / 6));
+        let a = format!("k{}", n % 7);
+        let b = format!("other-{}", n / 6);
         let value = format!("v{n}");
         append(
             &mut log.lock(),
@@ -215,7 +216,8 @@ fn the_markers_of_small_transactions_do_not_pile_up() {
         segment_bytes: 1 << 20,
         ..config()
     };
-    let (log, mut cleaned_to) = (Mutex::new(open_crashed(dir.path(), config)), None);
+    let log = Mutex::new(open_crashed(dir.path(), config));
+    let mut cleaned_to = None;
     for round in 0..40 {
         append(
             &mut log.lock(),
@@ -223,7 +225,8 @@ fn the_markers_of_small_transactions_do_not_pile_up() {
         );
         append_marker(&mut log.lock(), 7, true);
         roll(&log);
-        let (reader, now_ms) = (log.lock().reader(), LATER + RETENTION * i64::from(round));
+        let reader = log.lock().reader();
+        let now_ms = LATER + RETENTION * i64::from(round);
         let range = reader.cleanable_range(i64::MAX, cleaned_to, now_ms, &Default::default());
         if range.unwrap().is_due {
             cleaned_to = Some(clean_with(&log, cleaned_to, now_ms, 100).end_offset);
@@ -280,7 +283,8 @@ fn a_full_offset_map_leaves_the_rest_to_the_next_compaction() {
         append(&mut log.lock(), &keyed(&[(&key, Some(&n.to_string()))]));
     }
     roll(&log);
-    let (mut from, mut rounds) = (None, 0);
+    let mut from = None;
+    let mut rounds = 0;
     while from != Some(80) {
         let cleaned = clean_with(&log, from, LATER, 12);
         assert!(from < Some(cleaned.end_offset));
@@ -324,9 +328,10 @@ fn an_aborted_compaction_changes_nothing_and_readers_can_finish() {
     let mut steps = 0;
     let mut throttle = |_| {
         steps += 1;
-        match steps > 38 {
-            true => CleaningSignal::Stop,
-            false => CleaningSignal::Continue,
+        if steps > 38 {
+            CleaningSignal::Stop
+        } else {
+            CleaningSignal::Continue
         }
     };
     let mut on_replaced = |_| panic!("nothing is replaced");

@@ -99,9 +99,10 @@ pub(crate) fn filter_batch(
         let kept = RetainedBytes::Whole;
         return Ok(FilteredBatch { kept, records });
     }
-    let horizon = match needs_horizon {
-        true => Some(retention.new_delete_horizon_ms),
-        false => header.delete_horizon_ms(),
+    let horizon = if needs_horizon {
+        Some(retention.new_delete_horizon_ms)
+    } else {
+        header.delete_horizon_ms()
     };
     let mut builder = BatchBuilder::with_header_fields_of(header, horizon)?;
     for record in kept {
@@ -116,18 +117,17 @@ pub(crate) fn filter_batch(
 /// Returns a batch without records: nothing, or only the header if it is needed for the producer's
 /// last sequence number or the log end offset.
 pub(super) fn empty_batch(header: &BatchHeader, retention: BatchRetention) -> FilteredBatch {
-    let kept = match retention.retain_empty {
-        false => RetainedBytes::None,
-        true => {
-            let mut empty = *header;
-            empty.set_codec(Codec::None);
-            empty.set_delete_horizon_bit(false);
-            empty.base_timestamp = -1;
-            empty.records_count = 0;
-            empty.batch_length = i32::try_from(HEADER_LEN - LOG_OVERHEAD).unwrap_or(0);
-            empty.set_checksum(&[]);
-            RetainedBytes::Rewritten(empty.to_bytes().to_vec())
-        }
+    let kept = if retention.retain_empty {
+        let mut empty = *header;
+        empty.set_codec(Codec::None);
+        empty.set_delete_horizon_bit(false);
+        empty.base_timestamp = -1;
+        empty.records_count = 0;
+        empty.batch_length = i32::try_from(HEADER_LEN - LOG_OVERHEAD).unwrap_or(0);
+        empty.set_checksum(&[]);
+        RetainedBytes::Rewritten(empty.to_bytes().to_vec())
+    } else {
+        RetainedBytes::None
     };
     FilteredBatch { kept, records: 0 }
 }

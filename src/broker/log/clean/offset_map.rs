@@ -33,9 +33,11 @@ impl OffsetMap {
         #[expect(
             clippy::cast_possible_truncation,
             clippy::cast_sign_loss,
-            reason = "between 2 and what was an integer before"
+            reason = "positive, and at most what was an integer before"
         )]
-        let (slots, keys_max) = (slots as usize, (slots * load) as usize);
+        let round_down = |count: f64| count as usize;
+        let keys_max = round_down(slots * load);
+        let slots = round_down(slots);
         Self {
             slots: vec![[0; 3]; slots],
             keys: 0,

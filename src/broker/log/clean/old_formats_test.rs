@@ -230,7 +230,8 @@ fn the_log_end_offset_survives_the_removal_of_the_last_old_batch() {
 fn a_copy_has_the_same_bytes_at_the_same_offsets() {
     let archive = Archive::unpack();
     for kind in archive.kinds("recovered") {
-        let (dir, to) = (archive.old(&kind), TempDir::new());
+        let dir = archive.old(&kind);
+        let to = TempDir::new();
         let log = open_crashed(dir.path(), config());
         let small = LogConfig {
             segment_bytes: 700,
@@ -269,7 +270,8 @@ fn a_copy_has_the_same_bytes_at_the_same_offsets() {
 #[test]
 fn a_copy_may_begin_within_a_wrapper() {
     let archive = Archive::unpack();
-    let (dir, to) = (archive.old("magic1-gzip"), TempDir::new());
+    let dir = archive.old("magic1-gzip");
+    let to = TempDir::new();
     let mut log = open_crashed(dir.path(), config());
     let mut copy = open_crashed(to.path(), config());
     // Offsets 6 to 9 are in one compressed message.

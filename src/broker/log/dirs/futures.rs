@@ -96,7 +96,8 @@ impl LogDirs {
         partition: &TopicPartition,
         log: &mut Log,
     ) -> Option<Result<ReplacedLog, Fault>> {
-        let (present, future) = (self.log(partition)?, self.future_log(partition)?);
+        let present = self.log(partition)?;
+        let future = self.future_log(partition)?;
         let mut copy = future.log.lock();
         if let Err(fault) = finish_future_log(partition, log, &mut copy, &present, &future) {
             return Some(Err(fault));

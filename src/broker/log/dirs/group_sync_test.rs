@@ -60,7 +60,8 @@ fn fill(logs: &[LogHandle]) {
 
 /// Ends the recording, and checks what a power loss at each of its operations may leave.
 fn check_power_losses(root: &Path, rng: &mut TestRng) {
-    let (operations, after) = (sim_disk::stop_recording(), TempDir::in_memory());
+    let operations = sim_disk::stop_recording();
+    let after = TempDir::in_memory();
     for at in operations.initial_len()..=operations.len() {
         let crashed = operations.crash_before(at, &mut |bound| rng.next_below(bound));
         crashed.restore(root, after.path()).unwrap();
@@ -175,7 +176,9 @@ fn a_stop_is_clean_only_with_all_records_whichever_operation_fails() {
 
 #[test]
 fn empty_logs_have_their_topic_id_after_a_stop_and_a_power_loss() {
-    let (dir, after, mut rng) = (TempDir::in_memory(), TempDir::in_memory(), TestRng(1));
+    let dir = TempDir::in_memory();
+    let after = TempDir::in_memory();
+    let mut rng = TestRng(1);
     let (dirs, _logs) = create(dir.path());
     assert!(dirs.close(1).is_empty());
     let operations = sim_disk::stop_recording();

@@ -245,7 +245,8 @@ impl LogDir {
         if !(offsets.recovery_point..offsets.high_watermark).contains(&offsets.log_start) {
             return Ok(());
         }
-        let (disk, path) = (self.cache.disk(), self.path.join(partition.to_string()));
+        let disk = self.cache.disk();
+        let path = self.path.join(partition.to_string());
         // The opening of the log reports a directory that cannot be read.
         if layout::has_segments(disk, &path).unwrap_or(true)
             || matches!(layout::read_topic_id(disk, &path), Ok(Some(id)) if id != topic_id)
@@ -436,9 +437,10 @@ impl LogDir {
             cache: Arc::clone(&self.cache),
             config,
             had_clean_shutdown: is_clean,
-            recovery_point: match is_clean && !has_point {
-                true => i64::MAX,
-                false => offsets.map_or(0, |offsets| offsets.recovery_point),
+            recovery_point: if is_clean && !has_point {
+                i64::MAX
+            } else {
+                offsets.map_or(0, |offsets| offsets.recovery_point)
             },
             cleaned_offset: self.cleaned_to(name).filter(|_| is_sure).unwrap_or(0),
             log_start_offset: offsets.map_or(0, |offsets| offsets.log_start),
@@ -632,9 +634,10 @@ impl LogDir {
 
     fn set_outdated(&self, file: &'static str, is_outdated: bool) {
         let mut files = self.outdated_files.lock();
-        match is_outdated {
-            true => files.insert(file),
-            false => files.remove(file),
+        if is_outdated {
+            files.insert(file)
+        } else {
+            files.remove(file)
         };
     }
 
@@ -803,7 +806,8 @@ pub fn identity_mismatch(
 ) -> Option<String> {
     let file = path.join(META_PROPERTIES);
     let file = file.display();
-    let (cluster, node) = (&identity.cluster_id, identity.node_id);
+    let cluster = &identity.cluster_id;
+    let node = identity.node_id;
     if let Some(other) = found.cluster_id.as_ref().filter(|other| *other != cluster) {
         return Some(format!(
             "Invalid cluster.id in: {file}. Expected {cluster}, but read {other}"

@@ -176,7 +176,8 @@ impl LogDirs {
 
     /// Opens the logs of all log directories, with several threads.
     pub fn load(&self, options: &LoadOptions<'_>) -> LoadResult {
-        let (mut loaded, mut found) = (LoadResult::default(), Vec::new());
+        let mut loaded = LoadResult::default();
+        let mut found = Vec::new();
         for dir in self.dirs() {
             let unmarked = dir.remove_clean_shutdown();
             let dirs = match unmarked.and_then(|()| dir.partition_dirs()) {
@@ -230,7 +231,8 @@ impl LogDirs {
                     }
                 }
                 let mut counts = counts.lock();
-                (counts.done, counts.left) = (counts.done + 1, counts.left - 1);
+                counts.done = counts.done + 1;
+                counts.left = counts.left - 1;
                 (options.log_counts)(*counts);
             }
         };
@@ -321,9 +323,12 @@ impl LogDirs {
         wanted: Option<DirectoryId>,
         create: fn(&LogDir, NewLog<'_>) -> Result<Log, Fault>,
     ) -> Result<LogHandle, CreateLogError> {
-        let not_made = |dir, fault: Fault| match fault.keeps_directory_online() {
-            true => CreateLogError::Blocked(fault),
-            false => CreateLogError::DirFailed(self.take_dir_offline(dir, fault)),
+        let not_made = |dir, fault: Fault| {
+            if fault.keeps_directory_online() {
+                CreateLogError::Blocked(fault)
+            } else {
+                CreateLogError::DirFailed(self.take_dir_offline(dir, fault))
+            }
         };
         if let Some(known) = self.log(new.partition) {
             let dir = Arc::clone(&known.dir);
@@ -367,7 +372,8 @@ impl LogDirs {
     /// before it knew that, and the first directory takes it. `planned` is the number of logs that a
     /// directory is about to get.
     pub fn emptiest_first(&self, planned: &dyn Fn(&LogDir) -> usize) -> Vec<Arc<LogDir>> {
-        let (logs, futures) = (self.logs.read(), self.futures.read());
+        let logs = self.logs.read();
+        let futures = self.futures.read();
         let mut dirs = self.dirs();
         if !dirs.iter().all(|dir| dir.is_cordoned()) {
             dirs.retain(|dir| !dir.is_cordoned());
@@ -460,7 +466,8 @@ impl LogHandle {
 
     fn new(log: Log, dir: &Arc<LogDir>, topic_id: Option<TopicId>) -> Self {
         let is_new = !log.is_dir_durable() && !log.is_creation_pending();
-        let (reader, log) = (log.reader(), Arc::new(Mutex::new(log)));
+        let reader = log.reader();
+        let log = Arc::new(Mutex::new(log));
         if is_new {
             dir.group_sync.add_new_log(&log);
         }
@@ -615,11 +622,14 @@ mod tests {
     fn a_lazily_created_log_has_no_directory_until_the_first_append() {
         let dir = TempDir::new();
         let (dirs, _) = open(dir.path());
-        let (used, unused) = (TopicPartition::new("t", 0), TopicPartition::new("t", 1));
+        let used = TopicPartition::new("t", 0);
+        let unused = TopicPartition::new("t", 1);
         let id = Some(TopicId(Uuid([1; 16])));
         let create = |dirs: &LogDirs, partition| dirs.create_lazily(new_log(partition, id), None);
-        let (first, second) = (create(&dirs, &used), create(&dirs, &unused));
-        let (first, second) = (first.unwrap(), second.unwrap());
+        let first = create(&dirs, &used);
+        let second = create(&dirs, &unused);
+        let first = first.unwrap();
+        let second = second.unwrap();
         for handle in [&first, &second] {
             let mut log = handle.log.lock();
             log.start_leader_epoch(LeaderEpoch(3), 0).unwrap();
@@ -734,7 +744,8 @@ mod tests {
     fn a_damaged_log_and_damaged_checkpoints_leave_the_others_alone() {
         let dir = TempDir::new();
         let (dirs, _) = open(dir.path());
-        let (good, bad) = (TopicPartition::new("t", 0), TopicPartition::new("t", 1));
+        let good = TopicPartition::new("t", 0);
+        let bad = TopicPartition::new("t", 1);
         for partition in [&good, &bad] {
             create_log(&dirs, partition, None);
         }
@@ -780,8 +791,10 @@ mod tests {
     fn a_repaired_log_keeps_its_checkpointed_offsets() {
         let dir = TempDir::new();
         let (dirs, _) = open(dir.path());
-        let (partition, other) = (TopicPartition::new("t", 0), TopicPartition::new("t", 1));
-        let (id, stranger) = (TopicId(Uuid([1; 16])), TopicId(Uuid([2; 16])));
+        let partition = TopicPartition::new("t", 0);
+        let other = TopicPartition::new("t", 1);
+        let id = TopicId(Uuid([1; 16]));
+        let stranger = TopicId(Uuid([2; 16]));
         for partition in [&partition, &other] {
             let handle = create_log(&dirs, partition, Some(id));
             let mut log = handle.log.lock();

@@ -36,7 +36,8 @@ impl Log {
         now_ms: i64,
         watch: &DiskWatch,
     ) -> Result<u64, CopyError> {
-        let (start, end) = (log.log_start_offset(), log.log_end_offset());
+        let start = log.log_start_offset();
+        let end = log.log_end_offset();
         let here = self.log_end_offset();
         let operation = watch.begin();
         if here < log.local_start().0 || here > end {

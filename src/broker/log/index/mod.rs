@@ -233,7 +233,8 @@ impl<const N: usize> SparseIndex<N> {
     /// Like [`Self::partition_point`], with the entries on both sides of that point.
     fn search(&self, is_before: impl Fn(&[u8; N]) -> bool) -> Result<Neighbours<N>, Fault> {
         let window = self.window.lock();
-        let (len, generation) = (self.len(), window.generation);
+        let len = self.len();
+        let generation = window.generation;
         let known = (window.first_index, &window.entries[..]);
         if let Some(found) = Neighbours::within(known, len, &is_before) {
             return Ok(found);
@@ -247,7 +248,8 @@ impl<const N: usize> SparseIndex<N> {
             let mut window = self.window.lock();
             // Most logs of a node with many partitions are short, and seldom read far behind.
             if len > SEARCH_BLOCK_ENTRIES && window.generation == generation {
-                (window.first_index, window.entries) = (first, entries);
+                window.first_index = first;
+                window.entries = entries;
             }
             Ok::<_, Fault>(found)
         };
@@ -257,7 +259,8 @@ impl<const N: usize> SparseIndex<N> {
         {
             return Ok(found);
         }
-        let (mut low, mut high) = (0, len);
+        let mut low = 0;
+        let mut high = len;
         while high - low > SEARCH_BLOCK_ENTRIES {
             let middle = low + (high - low) / 2;
             if is_before(&self.read(middle)?) {
@@ -300,7 +303,8 @@ impl<const N: usize> SparseIndex<N> {
         self.entries.fetch_min(entry_count, Ordering::AcqRel);
         newest.truncate(self.len());
         let mut window = self.window.lock();
-        (window.first_index, window.entries) = (0, Vec::new());
+        window.first_index = 0;
+        window.entries = Vec::new();
         window.generation += 1;
     }
 

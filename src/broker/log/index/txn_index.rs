@@ -123,9 +123,10 @@ impl TxnIndex {
 
     /// Cuts the file to its entries after [`Self::rewind`].
     pub(crate) fn trim_file(&self) -> Result<(), Fault> {
-        match self.is_rewound.swap(false, Ordering::Relaxed) {
-            true => self.cut(self.bytes.load(Ordering::Acquire)),
-            false => Ok(()),
+        if self.is_rewound.swap(false, Ordering::Relaxed) {
+            self.cut(self.bytes.load(Ordering::Acquire))
+        } else {
+            Ok(())
         }
     }
 

@@ -395,7 +395,7 @@ impl Producers {
         let old = self.checks.partition_point(|it| it.0 <= deadline);
         self.checks.drain(..old.saturating_sub(1));
         let spacing = (now_ms - deadline) / 8;
-        if (self.checks.last()).is_none_or(|it| it.0 + spacing <= now_ms) {
+        if self.checks.last().is_none_or(|it| it.0 + spacing <= now_ms) {
             self.checks.push((now_ms, committed_end));
         }
     }
@@ -491,7 +491,8 @@ impl Producers {
     /// Whether [`Self::check_batch`] will accept a batch outside of a transaction once it has accepted
     /// `previous`, and that is applied. False may also mean that this is not certain.
     pub(crate) fn accepts_after(&self, previous: &BatchHeader, header: &BatchHeader) -> bool {
-        let (id, known) = (header.producer_id, self.by_id.get(&header.producer_id));
+        let id = header.producer_id;
+        let known = self.by_id.get(&header.producer_id);
         (previous.producer_id, previous.producer_epoch) == (id, header.producer_epoch)
             && is_next_sequence(previous.last_sequence(), header.base_sequence)
             && !self.verifications.contains_key(&id)
@@ -518,7 +519,8 @@ impl Producers {
         header: &BatchHeader,
         proof: TransactionVerification,
     ) -> Result<(), ProducerFault> {
-        let (id, epoch) = (header.producer_id, header.producer_epoch);
+        let id = header.producer_id;
+        let epoch = header.producer_epoch;
         let proven = match proof {
             TransactionVerification::NotRequired
             | TransactionVerification::EndsEarlierEpoch
@@ -592,7 +594,8 @@ impl Producers {
         if !header.has_producer_id() {
             return;
         }
-        let (id, epoch) = (header.producer_id, header.producer_epoch);
+        let id = header.producer_id;
+        let epoch = header.producer_epoch;
         let producer = self.by_id.entry(id).or_insert_with(|| Producer::new(epoch));
         producer.set_epoch(epoch);
         producer.update_former_batches(header);
@@ -629,7 +632,8 @@ impl Producers {
         marker: EndTxnMarker,
     ) -> Option<CompletedTxn> {
         let completed = self.transaction_completed_by(header, marker);
-        let (id, epoch) = (header.producer_id, header.producer_epoch);
+        let id = header.producer_id;
+        let epoch = header.producer_epoch;
         let producer = self.by_id.entry(id).or_insert_with(|| Producer::new(epoch));
         producer.set_epoch(epoch);
         producer.coordinator_epoch = marker.coordinator_epoch;

@@ -34,7 +34,8 @@ impl Takeover {
 
     /// Whether an unknown producer may begin with this batch.
     pub(crate) fn admits(&mut self, batch: &BatchHeader) -> bool {
-        let (id, sequence) = (batch.producer_id, batch.base_sequence);
+        let id = batch.producer_id;
+        let sequence = batch.base_sequence;
         match self.refused.get(&id) {
             Some(first) if sequence <= *first => self.refused.remove(&id).is_some(),
             Some(_) => false,

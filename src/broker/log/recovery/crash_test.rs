@@ -99,9 +99,12 @@ fn zeros_and_garbage_behind_the_end_are_cut_off() {
         for zeros in [true, false] {
             restore(dir.path(), &files);
             let mut longer = content.clone();
-            longer.extend((0..len).map(|_| match zeros {
-                true => 0,
-                false => rng.next_u64().to_le_bytes()[0],
+            longer.extend((0..len).map(|_| {
+                if zeros {
+                    0
+                } else {
+                    rng.next_u64().to_le_bytes()[0]
+                }
             }));
             write_file(&dir.path().join(&name), &longer);
             assert_eq!(reopens(dir.path(), &all, zeros), all.len(), "{len} {zeros}");
@@ -479,7 +482,8 @@ fn a_segment_that_recovery_removed_does_not_come_back() {
     assert!(everything(&log).len() < all.len());
     append(&mut log, &batch(1, 10));
     log.flush_now().unwrap();
-    let (kept, end) = (everything(&log), log.log_end_offset());
+    let kept = everything(&log);
+    let end = log.log_end_offset();
     drop(log);
     let journal = sim_disk::stop_recording();
     // Data that was not synced is lost.

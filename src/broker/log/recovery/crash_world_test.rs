@@ -299,9 +299,10 @@ impl CrashSimulation {
     }
 
     fn flush(&mut self) -> bool {
-        let flush = match self.rng.chance_one_in(2) {
-            true => self.log.lock().begin_flush_with_resume_point(),
-            false => self.log.lock().begin_flush(),
+        let flush = if self.rng.chance_one_in(2) {
+            self.log.lock().begin_flush_with_resume_point()
+        } else {
+            self.log.lock().begin_flush()
         };
         let Ok(flush) = flush else { return false };
         // The flush does not cover operations that run at the same time.
@@ -359,7 +360,8 @@ impl CrashSimulation {
 
     fn delete_records(&mut self) -> bool {
         let mut log = self.log.lock();
-        let (start, end) = (log.log_start_offset(), log.log_end_offset());
+        let start = log.log_start_offset();
+        let end = log.log_end_offset();
         let room = usize::try_from(end - start).unwrap();
         let to = start + self.rng.next_below(room / 3 + 1) as i64;
         let raised = log.advance_log_start_offset(to);
@@ -384,7 +386,8 @@ impl CrashSimulation {
         let to = self.bases[at];
         self.bases.truncate(at);
         let truncated = log.truncate_to(to, self.now_ms);
-        let (end, point) = (log.log_end_offset(), log.recovery_point());
+        let end = log.log_end_offset();
+        let point = log.recovery_point();
         drop(log);
         self.expected.records.split_off(&end);
         self.expected.durable = self.expected.durable.min(point);
@@ -423,7 +426,8 @@ impl CrashSimulation {
 
     fn checkpoint(&self) -> bool {
         let mut log = self.log.lock();
-        let (point, start) = (log.recovery_point(), log.log_start_offset());
+        let point = log.recovery_point();
+        let start = log.log_start_offset();
         self.write_checkpoint(RECOVERY_POINTS, point)
             && log.finish_checkpoint(point).is_ok()
             && self.write_checkpoint(LOG_STARTS, start)
@@ -528,9 +532,10 @@ fn check(simulation: &CrashSimulation, log: &Log, mark: usize) -> (LogContents, 
         .states
         .get(mark + 1)
         .unwrap_or(&simulation.expected);
-    let durable = match simulation.truncates {
-        true => before.durable.min(after.durable),
-        false => before.durable,
+    let durable = if simulation.truncates {
+        before.durable.min(after.durable)
+    } else {
+        before.durable
     };
     let end = log.log_end_offset();
     let start = log.log_start_offset();

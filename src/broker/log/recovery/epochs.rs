@@ -14,7 +14,8 @@ use barnabas_base::LeaderEpoch;
 
 /// Corrects the epochs of the log, and writes them unless the `stored` ones suffice.
 pub(super) fn correct_epochs(log: &mut Log, stored: &[(i32, i64)]) -> Result<(), Fault> {
-    let (start, end) = (log.log_start_offset(), log.log_end_offset());
+    let start = log.log_start_offset();
+    let end = log.log_end_offset();
     let mut known = log.epochs.clone();
     known.truncate_from_end(end);
     let known = known.entries();

@@ -101,9 +101,10 @@ pub(crate) fn open(
     }
     // Damaged files can lower the recovery point below. The batches under the original recovery
     // point are durable nevertheless.
-    let durable = match options.had_clean_shutdown {
-        true => i64::MAX,
-        false => options.recovery_point,
+    let durable = if options.had_clean_shutdown {
+        i64::MAX
+    } else {
+        options.recovery_point
     };
     let (mut segments, mut reindexed) = open_segments(&options, &bases)?;
     for segment in &segments {
@@ -114,7 +115,8 @@ pub(crate) fn open(
         }
     }
     let stored = load_epochs(&mut options)?;
-    let (is_epoch_file_damaged, stored) = (stored.is_none(), stored.unwrap_or_default());
+    let is_epoch_file_damaged = stored.is_none();
+    let stored = stored.unwrap_or_default();
     let mut epochs = LeaderEpochs::load(stored.iter().copied());
     let recovered = if options.had_clean_shutdown {
         None
@@ -211,7 +213,8 @@ fn load_producers_after_clean_shutdown(
     log: &mut Log,
     snapshots: &BTreeSet<i64>,
 ) -> Result<(), Fault> {
-    let (start, end) = (log.log_start_offset(), log.log_end_offset());
+    let start = log.log_start_offset();
+    let end = log.log_end_offset();
     let newest = snapshots.range(..=end).next_back().copied();
     remove_unused_snapshots(log, snapshots, newest)?;
     let known = load_producers(options, &log.segments, snapshots, (start, end))?;
@@ -346,10 +349,8 @@ fn finish_interrupted_changes(options: &LogOpenOptions) -> Result<StoredFiles, F
         let files = live.iter().filter(move |(_, kind)| *kind == wanted);
         files.map(|(offset, _)| *offset).collect::<BTreeSet<i64>>()
     };
-    let (bases, snapshots) = (
-        offsets_of(SegmentFile::Log),
-        offsets_of(SegmentFile::Snapshot),
-    );
+    let bases = offsets_of(SegmentFile::Log);
+    let snapshots = offsets_of(SegmentFile::Snapshot);
     for (offset, kind) in live {
         if kind != SegmentFile::Snapshot && !bases.contains(&offset) {
             let path = layout::segment_file_path(dir, offset, kind);
@@ -421,7 +422,8 @@ fn open_segments(
 
 /// Whether the indexes exist. After a crash, their last entries must be valid, too.
 fn has_valid_indexes(segment: &Segment, had_clean_shutdown: bool) -> Result<bool, Fault> {
-    let (offsets, times) = (&segment.offset_index, &segment.time_index);
+    let offsets = &segment.offset_index;
+    let times = &segment.time_index;
     // The time index of a closed segment is empty only if no record has a timestamp.
     let timed = times.len() > 0 || segment.size() == 0;
     if !timed || (offsets.len() == 0 && !offsets.file().exists()) {
@@ -501,11 +503,12 @@ impl RecoveredState {
                 .add_unreplicated_txn(txn.first_offset, txn.last_offset);
         }
         let resume_point = self.resume_point.map(|resume_point| resume_point.offset);
-        match remove_unused_snapshots(log, snapshots, resume_point)? {
+        if remove_unused_snapshots(log, snapshots, resume_point)? {
             // Otherwise a crash could restore a snapshot of lost records, which does not match
             // records appended later.
-            true => log.cache.disk().sync_dir(&log.dir).with_path(&log.dir),
-            false => Ok(()),
+            log.cache.disk().sync_dir(&log.dir).with_path(&log.dir)
+        } else {
+            Ok(())
         }
     }
 }
@@ -601,8 +604,9 @@ fn recover_segments(
             break;
         }
     }
-    let (producers, completed, log_end) =
-        (recovery.producers, recovery.completed, recovery.next_offset);
+    let producers = recovery.producers;
+    let completed = recovery.completed;
+    let log_end = recovery.next_offset;
     segments.truncate(keep);
     let last = segments.last().expect("the first segment is kept");
     Ok(RecoveredState {
@@ -766,11 +770,14 @@ impl Recovery<'_> {
             return Err(ScanError::Corrupt { position, source });
         }
         let is_durable = found.last_offset < self.durable;
-        scan.set_chunk_bytes(match is_durable {
-            true if found.size >= SKIPPED_BATCH_BYTES => SEARCH_CHUNK_BYTES,
-            true => HEADERS_CHUNK_BYTES,
-            false => SEGMENT_CHUNK_BYTES,
-        });
+        let chunk_bytes = if !is_durable {
+            SEGMENT_CHUNK_BYTES
+        } else if found.size >= SKIPPED_BATCH_BYTES {
+            SEARCH_CHUNK_BYTES
+        } else {
+            HEADERS_CHUNK_BYTES
+        };
+        scan.set_chunk_bytes(chunk_bytes);
         if !is_durable {
             scan.check_crc(&found)?;
         }

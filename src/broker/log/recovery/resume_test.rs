@@ -74,7 +74,8 @@ fn recovery_from_a_resume_point_restores_the_same_state() {
     append_history(&mut log, 0);
     append(&mut log, &producer_batch(10, 0, 1, true));
     store_resume_point(&mut log);
-    let (resume_offset, before) = (log.recovery_point(), log.reader().size());
+    let resume_offset = log.recovery_point();
+    let before = log.reader().size();
     append_history(&mut log, 3);
     log.flush_now().unwrap();
     let point = log.recovery_point();
@@ -119,7 +120,8 @@ fn a_resume_point_beyond_the_recovery_point_is_ignored() {
     let mut log = open_crashed(dir.path(), roomy());
     append_history(&mut log, 0);
     store_resume_point(&mut log);
-    let (resume_offset, size) = (log.recovery_point(), log.reader().size());
+    let resume_offset = log.recovery_point();
+    let size = log.reader().size();
     drop(log);
     let (log, read) = open_killed(dir.path(), resume_offset - 1);
     assert_eq!(read, size);
@@ -198,7 +200,8 @@ fn an_incomplete_batch_after_a_resume_point_is_removed() {
     let mut log = open_crashed(dir.path(), roomy());
     append_history(&mut log, 0);
     store_resume_point(&mut log);
-    let (resume_offset, size) = (log.recovery_point(), log.reader().size());
+    let resume_offset = log.recovery_point();
+    let size = log.reader().size();
     append(&mut log, &batch(1, 500));
     drop(log);
     let path = dir.path().join(format!("{:020}.log", 0));

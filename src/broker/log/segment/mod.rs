@@ -224,9 +224,10 @@ impl Segment {
     /// Drops half of the positions in memory, or all. Returns how many were dropped.
     pub(crate) fn drop_recent_batches(&self, all: bool) -> usize {
         let mut tail = self.recent_batches.lock();
-        match all {
-            true => tail.clear(),
-            false => tail.drop_oldest_half(),
+        if all {
+            tail.clear()
+        } else {
+            tail.drop_oldest_half()
         }
     }
 
@@ -245,9 +246,10 @@ impl Segment {
         // The batch starts at one of the two entries, or between them.
         let between = next.and_then(|next| next.position.checked_sub(entry.position));
         let between = between.map_or(usize::MAX, |bytes| bytes as usize);
-        let chunk_bytes = match between <= 2 * SEARCH_CHUNK_BYTES {
-            true => between + HEADER_LEN,
-            false => SEARCH_CHUNK_BYTES,
+        let chunk_bytes = if between <= 2 * SEARCH_CHUNK_BYTES {
+            between + HEADER_LEN
+        } else {
+            SEARCH_CHUNK_BYTES
         };
         let mut scan = self.scan_from_entry(entry, chunk_bytes)?;
         while let Some(found) = self.next_batch(&mut scan)? {
@@ -287,7 +289,8 @@ impl Segment {
         position: u64,
         chunk_bytes: usize,
     ) -> Result<BatchScanner, Fault> {
-        let (file, path) = (self.log.open_for_reading()?, self.log.path());
+        let file = self.log.open_for_reading()?;
+        let path = self.log.path();
         Ok(BatchScanner::new(
             file,
             path,
@@ -321,9 +324,10 @@ impl Segment {
             Err(ScanError::Corrupt { .. }) => false,
             Err(ScanError::Fault(fault)) => return Err(fault),
         };
-        match fits {
-            true => Ok(scan),
-            false => self.scan_from(0, chunk_bytes.max(SEARCH_CHUNK_BYTES)),
+        if fits {
+            Ok(scan)
+        } else {
+            self.scan_from(0, chunk_bytes.max(SEARCH_CHUNK_BYTES))
         }
     }
 

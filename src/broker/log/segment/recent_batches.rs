@@ -138,7 +138,8 @@ impl RecentBatches {
     pub(crate) fn iter_from(&self, offset: i64) -> impl Iterator<Item = (Range<i64>, Range<u64>)> {
         let first = self.index_of_batch_with(offset).unwrap_or(usize::MAX);
         (first..self.batches.len()).map(|at| {
-            let (batch, next) = (self.batches[at], self.batches.get(at + 1));
+            let batch = self.batches[at];
+            let next = self.batches.get(at + 1);
             let end = next.map_or(self.end_position, |it| it.position.into());
             (
                 batch.base_offset..batch.last_offset() + 1,

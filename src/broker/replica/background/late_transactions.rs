@@ -59,12 +59,14 @@ impl ReplicaManager {
     async fn warn_of_late_transactions(self: Arc<Self>) {
         let config = self.options.startup_config();
         let interval_ms = config.transaction_abort_timed_out_transaction_cleanup_interval_ms;
-        let (mut before, mut next_warning) = (LateTransactions::new(), clock::now());
+        let mut before = LateTransactions::new();
+        let mut next_warning = clock::now();
         loop {
             let watched = &self.background.open_transactions;
             watched.wait_until_not_empty().await;
             clock::sleep(duration_from_ms(interval_ms.into())).await;
-            let (this, keys) = (self.clone(), watched.take_all());
+            let this = self.clone();
+            let keys = watched.take_all();
             self.background
                 .checked_transactions
                 .extend(keys.iter().copied());

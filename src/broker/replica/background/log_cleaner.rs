@@ -64,7 +64,8 @@ impl Partition {
         let stable = self.offsets().end_offset(FetchIsolation::TxnCommitted);
         let dir = self.dir();
         let cleaned_to = dir.cleaned_to(&self.name);
-        let (now_ms, ages) = (clock::wall_ms(), RecordAges::of(&self.name, self.reader()));
+        let now_ms = clock::wall_ms();
+        let ages = RecordAges::of(&self.name, self.reader());
         match self
             .reader()
             .cleanable_range(stable, cleaned_to, now_ms, &ages)
@@ -156,7 +157,8 @@ impl ReplicaManager {
         if !self.options.startup_config().log_cleaner_enable {
             return;
         }
-        let (this, group) = (self.clone(), tasks.clone());
+        let this = self.clone();
+        let group = tasks.clone();
         let work = async move { this.run_log_cleaner(&group).await };
         tasks.spawn("log-cleaner", work);
     }
@@ -190,7 +192,9 @@ impl ReplicaManager {
         // Directories take turns, since the options limit the threads, memory and I/O of the whole node.
         let turns = Arc::new(tokio::sync::Mutex::new(()));
         let job = |dir, keys| -> BoxFuture<'static, _> {
-            let (this, tasks, turns) = (self.clone(), tasks.clone(), turns.clone());
+            let this = self.clone();
+            let tasks = tasks.clone();
+            let turns = turns.clone();
             Box::pin(async move {
                 let Some(dir) = this.dirs.dir(dir) else {
                     return Vec::new();
@@ -237,7 +241,8 @@ impl ReplicaManager {
             tasks: tasks.clone(),
         });
         let workers = (0..threads).map(|_| {
-            let (this, shared) = (self.clone(), shared.clone());
+            let this = self.clone();
+            let shared = shared.clone();
             tasks::spawn_blocking(move || this.clean_candidates(&shared))
         });
         for ended in futures_util::future::join_all(workers).await {
@@ -348,9 +353,10 @@ impl ReplicaManager {
                         .throttler
                         .throttle(throttled, rate, &round.tasks, is_interrupted);
                 }
-                match round.tasks.is_stopping() || is_interrupted() || !partition.may_be_cleaned() {
-                    true => CleaningSignal::Stop,
-                    false => CleaningSignal::Continue,
+                if round.tasks.is_stopping() || is_interrupted() || !partition.may_be_cleaned() {
+                    CleaningSignal::Stop
+                } else {
+                    CleaningSignal::Continue
                 }
             },
             on_replaced: &mut |files| partition.delete_files_later(files),

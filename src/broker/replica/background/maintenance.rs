@@ -52,10 +52,12 @@ impl ReplicaManager {
 
     /// Starts the background tasks of all partitions. They run until the task group stops.
     pub fn start_background_tasks(self: &Arc<Self>, tasks: &Tasks) {
-        let (this, group) = (self.clone(), tasks.clone());
+        let this = self.clone();
+        let group = tasks.clone();
         let work = async move { this.run_maintenance(&group).await };
         tasks.spawn("replica-background", work);
-        let (this, group) = (self.clone(), tasks.clone());
+        let this = self.clone();
+        let group = tasks.clone();
         let work = async move { this.sync_new_logs(&group).await };
         tasks.spawn("new-logs", work);
         self.start_retention(tasks);
@@ -77,9 +79,11 @@ impl ReplicaManager {
     }
 
     async fn run_maintenance(self: &Arc<Self>, tasks: &Tasks) {
-        let (mut rounds, mut jobs) = (CheckpointTimers::default(), DirJobs::default());
+        let mut rounds = CheckpointTimers::default();
+        let mut jobs = DirJobs::default();
         let job = |dir, work| -> BoxFuture<'static, _> {
-            let (this, tasks) = (self.clone(), tasks.clone());
+            let this = self.clone();
+            let tasks = tasks.clone();
             let has_dirs = tasks::spawn_blocking(move || this.maintain_dir(dir, work));
             Box::pin(async move {
                 if !has_dirs.await.unwrap_or(false) {

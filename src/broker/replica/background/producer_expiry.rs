@@ -45,10 +45,12 @@ impl ReplicaManager {
     pub(super) fn start_producer_expiry(self: &Arc<Self>, tasks: &Tasks) {
         let config = self.options.startup_config();
         let interval = duration_from_ms(config.producer_id_expiration_check_interval_ms.into());
-        let (this, group) = (self.clone(), tasks.clone());
+        let this = self.clone();
+        let group = tasks.clone();
         tasks.spawn("producer-expiry", async move {
             let expire = |partition: &Partition| partition.expire_producers(clock::wall_ms());
-            let (changed, delays) = (&this.background.producers, (interval, interval));
+            let changed = &this.background.producers;
+            let delays = (interval, interval);
             this.run_rounds(changed, &group, delays, expire).await;
         });
     }
@@ -78,9 +80,9 @@ mod tests {
             };
             let partition = leader(&dir, config);
             let records = producer_batch(7, 0, 1, false);
-            (partition
+            partition
                 .append(records, TransactionVerification::NotRequired, true)
-                .await)
+                .await
                 .unwrap();
             let mut next_ms = Some(2000);
             for _ in 0..4 {

@@ -26,7 +26,8 @@ impl Partition {
             if self.is_removed() || self.is_offline() {
                 return None;
             }
-            let (now_ms, ages) = (clock::wall_ms(), RecordAges::of(&self.name, self.reader()));
+            let now_ms = clock::wall_ms();
+            let ages = RecordAges::of(&self.name, self.reader());
             if self.is_pinned() {
                 return Some(now_ms);
             }
@@ -108,9 +109,11 @@ impl ReplicaManager {
         let config = self.options.startup_config();
         let interval = duration_from_ms(config.log_retention_check_interval_ms);
         let first_delay = duration_from_ms(config.log_initial_task_delay_ms);
-        let (this, group) = (self.clone(), tasks.clone());
+        let this = self.clone();
+        let group = tasks.clone();
         tasks.spawn("retention", async move {
-            let (changed, delays) = (&this.background.retention, (first_delay, interval));
+            let changed = &this.background.retention;
+            let delays = (first_delay, interval);
             this.run_rounds(changed, &group, delays, Partition::run_retention)
                 .await;
         });

@@ -47,8 +47,10 @@ impl ReplicaManager {
         (first_delay, interval): (Duration, &(dyn Fn() -> Duration + Sync)),
         job: &RoundJob<'_>,
     ) {
-        let (first_at, mut last_at) = (clock::now() + first_delay, None);
-        let (mut due, mut jobs) = (VisitTimers::default(), DirJobs::default());
+        let first_at = clock::now() + first_delay;
+        let mut last_at = None;
+        let mut due = VisitTimers::default();
+        let mut jobs = DirJobs::default();
         loop {
             let has_leftovers = jobs.can_start();
             let round_at = last_at.map_or(first_at, |last| last + interval());

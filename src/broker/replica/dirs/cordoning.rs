@@ -9,15 +9,17 @@ const LOGGER: &str = "barnabas::replica::dirs::cordoning";
 impl ReplicaManager {
     /// Marks the directories that the current options name, and no others.
     pub fn apply_cordoned_dirs(&self) {
-        let (options, online) = (self.options.current(), self.dirs.dirs());
+        let options = self.options.current();
+        let online = self.dirs.dirs();
         let entries = self.options.startup_config().data_dirs();
         for (entry, path) in entries.iter().zip(self.dirs.paths()) {
             let is_cordoned = options.config.is_cordoned(entry);
             let dir = online.iter().find(|dir| dir.path() == path);
             if dir.is_some_and(|dir| dir.set_cordoned(is_cordoned)) {
-                let state = match is_cordoned {
-                    true => "is cordoned and gets no new replicas",
-                    false => "is no longer cordoned",
+                let state = if is_cordoned {
+                    "is cordoned and gets no new replicas"
+                } else {
+                    "is no longer cordoned"
                 };
                 info!(dir = %path.display(), "a log directory {state}");
             }

@@ -18,7 +18,8 @@ impl ReplicaManager {
         mut partitions: Vec<Arc<Partition>>,
     ) -> Vec<Arc<Partition>> {
         partitions.retain(|it| it.reader().config().syncs_every_record());
-        let (mut by_dir, mut failed) = (BTreeMap::<_, Vec<_>>::new(), Vec::new());
+        let mut by_dir = BTreeMap::<_, Vec<_>>::new();
+        let mut failed = Vec::new();
         for partition in partitions {
             by_dir
                 .entry(partition.dir().id())
@@ -26,7 +27,8 @@ impl ReplicaManager {
                 .push(partition);
         }
         for partitions in by_dir.into_values() {
-            let (this, all) = (self.clone(), partitions.clone());
+            let this = self.clone();
+            let all = partitions.clone();
             let synced = partitions[0].run_blocking_write(move || this.sync_starts_in_dir(&all));
             if synced.await.flatten().is_err() {
                 failed.extend(partitions);

@@ -52,7 +52,8 @@ impl ReplicaManager {
         if image.features.metadata_version() < MetadataVersion::DIRECTORIES {
             return;
         }
-        let (dirs, partitions) = (self.dirs.dirs(), image.partitions_on_broker(self.node));
+        let dirs = self.dirs.dirs();
+        let partitions = image.partitions_on_broker(self.node);
         for (topic, index, _) in partitions.filter(|(_, _, it)| it.replicas.len() > 1) {
             let name = TopicPartition::new(topic.name.clone(), index);
             for dir in &dirs {
@@ -146,7 +147,9 @@ impl ReplicaManager {
     /// for a log that was put back, so the controller must take it out of the ELR as after a crash.
     /// Nor may a restart hide a crash whose logs were not compared.
     pub(crate) fn epoch_of_clean_shutdown(&self, broker_epoch: i64) -> i64 {
-        let is_in_doubt = (self.partitions().iter())
+        let is_in_doubt = self
+            .partitions()
+            .iter()
             .any(|it| it.is_eligible_copy() || self.awaits_comparison(it));
         if is_in_doubt { -1 } else { broker_epoch }
     }

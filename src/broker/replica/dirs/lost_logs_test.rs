@@ -96,9 +96,10 @@ fn a_removed_segment_is_a_lost_log_but_one_that_a_power_loss_emptied_is_not() {
         let dir = TempDir::new();
         write_and_crash(dir.path());
         let segment = dir.path().join("t-0/00000000000000000000.log");
-        match is_removed {
-            true => Disk.remove_file(&segment),
-            false => Disk.open(&segment, OpenMode::Write).unwrap().set_len(0),
+        if is_removed {
+            Disk.remove_file(&segment)
+        } else {
+            Disk.open(&segment, OpenMode::Write).unwrap().set_len(0)
         }
         .unwrap();
         // A crash before the report does not hide the loss.

@@ -159,9 +159,10 @@ impl ReplicaManager {
                 self.moves.set_preferred_dir(topic_partition, dir.id());
                 let is_known =
                     topic.is_some_and(|it| it.partitions.contains_key(&topic_partition.partition));
-                Err(match is_known {
-                    true => DirMoveFault::NoReplica,
-                    false => DirMoveFault::UnknownPartition,
+                Err(if is_known {
+                    DirMoveFault::NoReplica
+                } else {
+                    DirMoveFault::UnknownPartition
                 })
             }
         }
@@ -237,7 +238,8 @@ impl ReplicaManager {
     pub(super) fn resume_move(&self, partition: &Arc<Partition>, future_log: LogHandle) {
         let to = future_log.dir.path().display().to_string();
         info!(partition = %partition.name, to, "resuming the move of the replica to another log directory");
-        let (log, now_ms) = (partition.reader(), clock::wall_ms());
+        let log = partition.reader();
+        let now_ms = clock::wall_ms();
         let checked = future_log.log.lock().resume_copy(log, now_ms);
         if let Err(fault) = checked {
             return self.take_dir_offline(&future_log.dir, fault);
@@ -303,7 +305,9 @@ impl ReplicaManager {
         let threads = threads.and_then(|threads| usize::try_from(threads).ok());
         let throttler = Arc::new(Throttler::default());
         for _ in 0..threads.unwrap_or_else(|| self.dirs().paths().len()) {
-            let (this, group, throttler) = (self.clone(), tasks.clone(), throttler.clone());
+            let this = self.clone();
+            let group = tasks.clone();
+            let throttler = throttler.clone();
             tasks.spawn("replica-mover", async move {
                 this.run_move_worker(&group, &throttler).await;
             });
@@ -317,7 +321,9 @@ impl ReplicaManager {
                 () = tasks.stopped() => return,
                 key = self.moves.wait_for_next() => key,
             };
-            let (this, group, throttler) = (self.clone(), tasks.clone(), throttler.clone());
+            let this = self.clone();
+            let group = tasks.clone();
+            let throttler = throttler.clone();
             // A shutdown waits for this task, because logs must not be closed while they are
             // copied.
             let work = move || this.continue_move(key, &group, &throttler);
@@ -363,9 +369,10 @@ impl ReplicaManager {
             throttler.throttle(bytes, rate, tasks, is_over);
         });
         let moved = copied.and_then(|is_near_end| {
-            match is_near_end && self.ensure_registered(&partition, &replica_move) {
-                true => self.finish_move(&partition, &replica_move),
-                false => Ok(()),
+            if is_near_end && self.ensure_registered(&partition, &replica_move) {
+                self.finish_move(&partition, &replica_move)
+            } else {
+                Ok(())
             }
         });
         match moved {
@@ -501,8 +508,10 @@ struct CopyJob<'a> {
 impl CopyJob<'_> {
     /// Copies until the future log has almost caught up. Returns false if the move was stopped.
     fn copy_until_near_end(&self, throttle: &dyn Fn(u64)) -> Result<bool, CopyError> {
-        let (log, future_log) = (self.partition.reader(), &self.replica_move.future_log);
-        let (mut unflushed, mut rounds) = (0, 0);
+        let log = self.partition.reader();
+        let future_log = &self.replica_move.future_log;
+        let mut unflushed = 0;
+        let mut rounds = 0;
         while !(self.is_stopped)() {
             let now_ms = clock::wall_ms();
             let copied =

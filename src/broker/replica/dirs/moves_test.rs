@@ -152,7 +152,8 @@ impl TestNode {
     }
 
     pub(crate) fn append(&self, records: usize) {
-        let (batch, context) = (batch(records, 100), client_append(self.epoch));
+        let batch = batch(records, 100);
+        let context = client_append(self.epoch);
         let appended = self.partition().with_log(|log| log.append(&batch, context));
         appended.unwrap();
     }
@@ -258,7 +259,8 @@ fn batches_in_old_formats_are_moved_unchanged() {
         assert_eq!(done.unwrap().unwrap().last_offset, 9);
     });
     node.append(3);
-    let (bytes, end) = (segment_bytes(&dir.path().join("a/t-0")), node.end());
+    let bytes = segment_bytes(&dir.path().join("a/t-0"));
+    let end = node.end();
     assert_eq!(end, 13);
     assert_eq!(node.request_move(&node.path(1)), Ok(()));
     node.complete_move();
@@ -333,7 +335,8 @@ fn a_move_resumes_after_a_restart() {
     let dir = TempDir::new();
     let node = TestNode::start(dir.path(), None, 0);
     node.append(3);
-    let (a, b) = (node.id(0), node.id(1));
+    let a = node.id(0);
+    let b = node.id(1);
     assert_eq!(node.request_move(&node.path(1)), Ok(()));
     node.continue_move();
     node.append(2);
@@ -358,7 +361,8 @@ fn only_partitions_in_a_failed_directory_go_offline() {
     let dir = TempDir::new();
     let node = TestNode::start(dir.path(), None, 0);
     node.append(3);
-    let (a, b) = (node.id(0), node.id(1));
+    let a = node.id(0);
+    let b = node.id(1);
     assert_eq!(node.request_move(&node.path(1)), Ok(()));
     node.continue_move();
     assert_eq!(node.apply_reported_dir(), Some(b));
@@ -591,7 +595,8 @@ fn check_after_crash(root: &Path, mark: Option<usize>, history: &MoveHistory) {
         let node = TestNode::start(copy.path(), Some(registered), 1);
         let partition = node.partition();
         assert!(!partition.is_offline());
-        let (start, end) = (partition.reader().log_start_offset(), node.end());
+        let start = partition.reader().log_start_offset();
+        let end = node.end();
         assert!(end >= before.durable, "{} of {before:?}", end);
         assert!(start <= after.log_start.max(before.log_start));
         let found = batches(&partition);
@@ -620,7 +625,8 @@ fn check_after_crash(root: &Path, mark: Option<usize>, history: &MoveHistory) {
 
 fn copy_tree(from: &Path, to: &Path) {
     for entry in Disk.list(from).unwrap() {
-        let (from, to) = (from.join(&entry.name), to.join(&entry.name));
+        let from = from.join(&entry.name);
+        let to = to.join(&entry.name);
         if entry.is_dir {
             Disk.create_dir_all(&to).unwrap();
             copy_tree(&from, &to);

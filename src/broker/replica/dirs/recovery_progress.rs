@@ -34,7 +34,8 @@ impl RecoveryProgressLog {
     pub(super) fn log_counts(&self, now: Instant, counts: LogCounts) {
         *self.counts.lock() = counts;
         if let Some(since) = self.take_message_turn(now) {
-            let (logs_done, logs_left) = (counts.done, counts.left);
+            let logs_done = counts.done;
+            let logs_left = counts.left;
             let seconds = since.as_secs();
             info!(logs_done, logs_left, seconds, "opening the logs");
         }

@@ -77,8 +77,13 @@ impl ReplicaManager {
         strays.extend(self.set_aside_stray_logs(image));
         self.find_lost_logs(image, &strays);
         let partitions: Vec<_> = image.partitions_on_broker(self.node).collect();
-        let is_clean = (self.dirs.dirs().iter()).all(|it| it.clean_broker_epoch() >= Some(0));
-        (self.has_crashed).store(!is_clean && !partitions.is_empty(), Ordering::Release);
+        let is_clean = self
+            .dirs
+            .dirs()
+            .iter()
+            .all(|it| it.clean_broker_epoch() >= Some(0));
+        self.has_crashed
+            .store(!is_clean && !partitions.is_empty(), Ordering::Release);
         self.with_current_options(&self.dirs.dirs(), image, |config_of| {
             self.update_partitions(image, partitions, None, config_of);
         });
@@ -172,9 +177,10 @@ impl ReplicaManager {
             let end = log.reader.log_end_offset();
             (is_of_topic, epoch, end, is_registered)
         };
-        let (used, other) = match rank(&duplicate) > rank(&present) {
-            true => (duplicate, present),
-            false => (present, duplicate),
+        let (used, other) = if rank(&duplicate) > rank(&present) {
+            (duplicate, present)
+        } else {
+            (present, duplicate)
         };
         warn!(
             partition = %topic_partition,
@@ -185,9 +191,10 @@ impl ReplicaManager {
         let is_done = Some(used.dir.id()) == registered;
         self.dirs.replace_log(&topic_partition, used);
         let mut log = other.log.lock();
-        let deleted = match is_done || is_deleted(other.topic_id) {
-            true => other.dir.delete(&mut log).map(Some),
-            false => other.dir.mark_stray(&mut log).map(|()| None),
+        let deleted = if is_done || is_deleted(other.topic_id) {
+            other.dir.delete(&mut log).map(Some)
+        } else {
+            other.dir.mark_stray(&mut log).map(|()| None)
         };
         drop(log);
         match deleted {
@@ -214,7 +221,8 @@ impl ReplicaManager {
                 .is_some_and(|log| log.dir.id() == dir.id());
             let config =
                 config::partition_config(&self.options.current(), image, &topic_partition.topic);
-            let (dirs, now_ms) = (&self.dirs, clock::wall_ms());
+            let dirs = &self.dirs;
+            let now_ms = clock::wall_ms();
             let copy = match dirs.open_future(&partition_dir, &dir, config.log, now_ms) {
                 Ok(copy) => copy,
                 Err(fault @ Fault::Disk { .. }) if !fault.is_disk_full() || original.is_none() => {

@@ -43,9 +43,10 @@ pub async fn wait_until_committed_by(
         }
         waited => waited?,
     }
-    match partition.leadership().state().has_min_isr() {
-        true => Ok(()),
-        false => Err(PartitionFault::NotEnoughReplicasAfterAppend),
+    if partition.leadership().state().has_min_isr() {
+        Ok(())
+    } else {
+        Err(PartitionFault::NotEnoughReplicasAfterAppend)
     }
 }
 

@@ -93,9 +93,10 @@ fn tiering(topic: &TopicConfig, broker: &BrokerConfig) -> Option<Tiering> {
 /// A segment is compacted only once it is closed, so one that must be compacted soon is closed soon
 /// (LogConfig.maxSegmentMs).
 fn segment_ms(topic: &TopicConfig) -> i64 {
-    match topic.cleanup().compact {
-        true => topic.segment_ms.min(topic.max_compaction_lag_ms),
-        false => topic.segment_ms,
+    if topic.cleanup().compact {
+        topic.segment_ms.min(topic.max_compaction_lag_ms)
+    } else {
+        topic.segment_ms
     }
 }
 
@@ -186,7 +187,10 @@ pub(crate) fn partition_config(
             .expect("the broker's own options were read at its start")
     });
     // This must hold even beside an option that cannot be read, because `synced_topics` states it.
-    if (topic_overrides.get(FLUSH_MESSAGES)).is_some_and(|it| is_one(it)) {
+    if topic_overrides
+        .get(FLUSH_MESSAGES)
+        .is_some_and(|it| is_one(it))
+    {
         Arc::make_mut(&mut config.log).flush_messages = 1;
     }
     if let Some(restore) = image.restore() {
@@ -212,8 +216,10 @@ pub(crate) fn partition_config(
     if [SHARE_GROUP_STATE_TOPIC, REMOTE_LOG_METADATA_TOPIC].contains(&topic) {
         // The state in these topics needs its old records, whatever the options say.
         let log = Arc::make_mut(&mut config.log);
-        (log.retention_ms, log.retention_bytes) = (-1, -1);
-        (log.compact, log.delete) = (false, true);
+        log.retention_ms = -1;
+        log.retention_bytes = -1;
+        log.compact = false;
+        log.delete = true;
     }
     config
 }

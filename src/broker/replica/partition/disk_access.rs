@@ -106,9 +106,10 @@ impl Partition {
     }
 
     pub(super) fn read_failed(&self, fault: Fault) -> PartitionFault {
-        match fault.is_not_found() {
-            true => self.background.report_missing_file(&self.name, &fault),
-            false => self.report_fault(&fault),
+        if fault.is_not_found() {
+            self.background.report_missing_file(&self.name, &fault)
+        } else {
+            self.report_fault(&fault)
         }
         PartitionFault::read(fault)
     }

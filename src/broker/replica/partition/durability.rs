@@ -141,7 +141,8 @@ impl Partition {
             // The flush of another request has covered these records.
             return Ok(());
         }
-        let (this, dir) = (self.clone(), self.dir());
+        let this = self.clone();
+        let dir = self.dir();
         let flush = move || {
             let _operation = dir.watch.begin();
             this.flush_now()
@@ -156,7 +157,8 @@ impl Partition {
 
     /// Waits for a flush that no option requires. Returns whether it has succeeded.
     pub async fn flush(self: &Arc<Self>) -> bool {
-        let (this, dir) = (self.clone(), self.dir());
+        let this = self.clone();
+        let dir = self.dir();
         let flush = move || {
             let _operation = dir.watch.begin();
             this.flush_present_records()
@@ -167,7 +169,8 @@ impl Partition {
 
     /// Returns whether all records that the log has now are durable afterwards. Blocks on disk I/O.
     pub(crate) fn flush_present_records(&self) -> bool {
-        let (log, end) = (self.reader(), self.reader().log_end_offset());
+        let log = self.reader();
+        let end = self.reader().log_end_offset();
         let is_durable = || log.durable_offset() >= end.min(log.log_end_offset());
         is_durable() || (self.flush_now().is_ok() && is_durable())
     }
@@ -180,9 +183,10 @@ impl Partition {
     /// Flushes a pruned log, so that a loss of power cannot take both the old records and the new
     /// ones. Blocks on disk I/O.
     pub(crate) fn flush_before_pruning(&self) -> Result<(), PartitionFault> {
-        match self.is_pruned() {
-            true => self.flush_now(),
-            false => Ok(()),
+        if self.is_pruned() {
+            self.flush_now()
+        } else {
+            Ok(())
         }
     }
 

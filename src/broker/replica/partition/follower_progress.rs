@@ -70,8 +70,11 @@ impl FollowerProgress {
 
     /// Makes the follower count as lagging until its fetches prove otherwise.
     pub(super) fn forget_position(&mut self) {
-        (self.log_end_offset, self.broker_epoch) = (UNKNOWN, UNKNOWN);
-        (self.last_fetch, self.caught_up_at, self.parked) = (None, None, None);
+        self.log_end_offset = UNKNOWN;
+        self.broker_epoch = UNKNOWN;
+        self.last_fetch = None;
+        self.caught_up_at = None;
+        self.parked = None;
     }
 
     /// Gives a member of the ISR the full time for its first fetch.

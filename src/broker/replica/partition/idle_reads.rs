@@ -72,7 +72,8 @@ mod tests {
 
     #[tokio::test]
     async fn a_partition_is_parked_only_if_nothing_has_changed_since_the_read() {
-        let (dir, session) = (TempDir::new(), SessionActivity::new(clock::now()));
+        let dir = TempDir::new();
+        let session = SessionActivity::new(clock::now());
         let partition = leader(&dir, LogConfig::default());
         let parks = |fetch_offset, log_start_offset, high_watermark| {
             let read = EmptyRead {

@@ -98,10 +98,14 @@ impl Partition {
         records: &'a [u8],
         rules: &ValidationContext<'_>,
     ) -> Option<ValidatedBatch<&'a [u8]>> {
-        let (is_compressed, skips) = (batch::is_compressed(records), &self.validations_to_skip);
+        let is_compressed = batch::is_compressed(records);
+        let skips = &self.validations_to_skip;
         let count_down = |left: u8| left.checked_sub(1);
-        let is_skipped =
-            || (skips.fetch_update(Ordering::Relaxed, Ordering::Relaxed, count_down)).is_ok();
+        let is_skipped = || {
+            skips
+                .fetch_update(Ordering::Relaxed, Ordering::Relaxed, count_down)
+                .is_ok()
+        };
         if is_compressed && (records.len() > COMPRESSED_BYTES_MAX || is_skipped()) {
             return None;
         }
@@ -148,7 +152,8 @@ mod tests {
     async fn appends_end_before_a_batch_that_is_invalid_or_would_take_long() {
         let dir = TempDir::new();
         let partition = prepared_leader(&dir).await;
-        let (small, large) = (testkit::batch(1, 10), testkit::batch(1, INLINE_BYTES / 3));
+        let small = testkit::batch(1, 10);
+        let large = testkit::batch(1, INLINE_BYTES / 3);
         let mut corrupt = small.to_vec();
         *corrupt.last_mut().unwrap() ^= 1;
         assert_eq!(appended(&partition, &[&small, &small, &corrupt, &small]), 2);
@@ -163,7 +168,8 @@ mod tests {
         let mut builder = tokio::runtime::Builder::new_current_thread();
         let runtime = builder.max_blocking_threads(1).enable_all().build();
         runtime.unwrap().block_on(async {
-            let (dir, now_ms) = (TempDir::new(), clock::wall_ms());
+            let dir = TempDir::new();
+            let now_ms = clock::wall_ms();
             let config = LogConfig {
                 flush_messages: 1,
                 segment_ms: 600_000,
@@ -190,7 +196,8 @@ mod tests {
     async fn a_batch_that_inflates_much_pauses_the_attempts() {
         let dir = TempDir::new();
         let partition = prepared_leader(&dir).await;
-        let (usual, inflating) = (compressed(50_000), compressed(INLINE_BYTES));
+        let usual = compressed(50_000);
+        let inflating = compressed(INLINE_BYTES);
         assert_eq!(appended(&partition, &[&usual, &usual]), 1);
         assert_eq!(appended(&partition, &[&inflating]), 0);
         let skipped = (0..1000).take_while(|_| appended(&partition, &[&usual]) == 0);

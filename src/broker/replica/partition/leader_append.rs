@@ -126,7 +126,11 @@ impl Partition {
         }
         let needs_codec = batch::is_compressed(&records)
             || (records.len() > INLINE_BYTES
-                && (self.reader().config().compression).is_some_and(|it| it.codec != Codec::None));
+                && self
+                    .reader()
+                    .config()
+                    .compression
+                    .is_some_and(|it| it.codec != Codec::None));
         let mut checked = if needs_codec {
             let valid = self.validate_immediately(
                 &records,

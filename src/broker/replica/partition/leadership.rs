@@ -135,9 +135,10 @@ impl Leadership {
         end_offset: i64,
         epoch: LeaderEpoch,
     ) -> Result<bool, PartitionFault> {
-        match self.leading().is_some_and(|it| it.first_epoch <= epoch) {
-            true => Ok(self.high_watermark >= end_offset),
-            false => Err(PartitionFault::NotLeader),
+        if self.leading().is_some_and(|it| it.first_epoch <= epoch) {
+            Ok(self.high_watermark >= end_offset)
+        } else {
+            Err(PartitionFault::NotLeader)
         }
     }
 
@@ -346,9 +347,12 @@ impl Leadership {
         let Role::Leading(leading) = &mut self.role else {
             return false;
         };
-        let may_leave = |it: &FollowerProgress| match it.is_lagging() {
-            true => self.state.isr.contains(&it.id),
-            false => it.log_end_offset != log_end_offset,
+        let may_leave = |it: &FollowerProgress| {
+            if it.is_lagging() {
+                self.state.isr.contains(&it.id)
+            } else {
+                it.log_end_offset != log_end_offset
+            }
         };
         let begins = !leading.is_lag_watched && leading.followers.iter().any(may_leave);
         leading.is_lag_watched |= begins;
@@ -441,9 +445,10 @@ impl Leadership {
         epoch: LeaderEpoch,
         end: LogEnd,
     ) -> Effects {
-        match self.contact_in(epoch).is_some_and(|it| it.is_log_verified) {
-            true => self.leader_committed(high_watermark, epoch, end),
-            false => Effects::default(),
+        if self.contact_in(epoch).is_some_and(|it| it.is_log_verified) {
+            self.leader_committed(high_watermark, epoch, end)
+        } else {
+            Effects::default()
         }
     }
 

@@ -68,7 +68,8 @@ impl Story {
     }
 
     fn applies(&mut self, state: LeaderAndIsr) {
-        let (brokers, end) = (&self.image.brokers, self.log_end());
+        let brokers = &self.image.brokers;
+        let end = self.log_end();
         let _ = self
             .leadership
             .apply_metadata(state, brokers, end, self.now);
@@ -112,7 +113,8 @@ impl Story {
     }
 
     fn accepts(&mut self, fetch: FollowerFetch) -> bool {
-        let (epoch, end) = (self.state().leader_epoch, self.log_end());
+        let epoch = self.state().leader_epoch;
+        let end = self.log_end();
         self.leadership.fetched(&fetch, epoch, end).is_ok()
     }
 
@@ -126,7 +128,8 @@ impl Story {
     }
 
     fn controller_decides(&mut self, decision: IsrDecision) {
-        let (proposal, end) = (self.leadership.proposal().unwrap().clone(), self.log_end());
+        let proposal = self.leadership.proposal().unwrap().clone();
+        let end = self.log_end();
         let _ = self
             .leadership
             .isr_decided(&proposal, decision, end, self.now);
@@ -320,7 +323,8 @@ fn a_new_epoch_of_the_same_leader_needs_new_fetches_and_commits_older_records() 
     it.appends(10);
     it.fetches(2, 10);
     it.elects(1, &[1, 2]);
-    let (late, end) = (it.fetch(2, 10), it.log_end());
+    let late = it.fetch(2, 10);
+    let end = it.log_end();
     assert!(it.leadership.fetched(&late, LeaderEpoch(0), end).is_err());
     assert!(it.leadership.is_high_watermark_behind());
     it.fetches(2, 10);
@@ -455,7 +459,9 @@ fn a_follower_that_is_cut_off_or_out_of_sync_serves_only_the_records_that_it_has
     // The previous fetcher of the partition starts and ends later than the new one.
     let previous = Arc::default();
     for (fetcher, is_served) in [(&responses, true), (&previous, true), (&previous, false)] {
-        let _ = (story.leadership).share_responses(LeaderEpoch(1), fetcher, is_served);
+        let _ = story
+            .leadership
+            .share_responses(LeaderEpoch(1), fetcher, is_served);
     }
     responses.set(story.now);
     assert_eq!(story.referrals(), [None; 2]);
@@ -480,7 +486,8 @@ struct IdleSession {
 impl Story {
     fn parks(&mut self) -> IdleSession {
         self.fetches(2, self.end);
-        let (activity, appends) = (SessionActivity::new(self.now), Arc::default());
+        let activity = SessionActivity::new(self.now);
+        let appends = Arc::default();
         let parking = Parking::new(&activity, 7, [Some(&appends), None]);
         assert!(
             self.leadership

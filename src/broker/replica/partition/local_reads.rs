@@ -21,7 +21,8 @@ impl Partition {
         if let Some(located) = self.locate_immediately(&range) {
             return Ok(located);
         }
-        let (reader, dir) = (self.reader().clone(), self.dir());
+        let reader = self.reader().clone();
+        let dir = self.dir();
         let locate = move || {
             let _operation = dir.watch.begin();
             reader.locate(&range)
@@ -82,26 +83,30 @@ impl Partition {
         let found = match self.read_inline(|| self.reader().aborted_transactions(offset, slice)) {
             Some(found) => found,
             None => {
-                let (reader, slice) = (self.reader().clone(), slice.clone());
+                let reader = self.reader().clone();
+                let slice = slice.clone();
                 self.run_blocking_read(move || reader.aborted_transactions(offset, &slice))
                     .await?
             }
         };
         // The slice keeps its file open, so its aborted records would pass for committed ones.
-        match self
+        if !self
             .reader()
             .has_deleted_segment_of(slice.segment_base_offset)
         {
-            true if self.is_remote(offset) => Err(RemoteFault::Pending.into()),
-            true => Err(PartitionFault::OffsetOutOfRange),
-            false => Ok(found),
+            Ok(found)
+        } else if self.is_remote(offset) {
+            Err(RemoteFault::Pending.into())
+        } else {
+            Err(PartitionFault::OffsetOutOfRange)
         }
     }
 
     /// The timestamp of the first committed record from each offset on, or `None` if there is none.
     /// The list ends early at `deadline` or after a fault.
     pub async fn next_timestamps(&self, offsets: &[i64], deadline: Instant) -> Vec<Option<i64>> {
-        let (mut found, end) = (Vec::new(), self.high_watermark());
+        let mut found = Vec::new();
+        let end = self.high_watermark();
         for offset in offsets
             .iter()
             .copied()

@@ -173,7 +173,8 @@ mod tests {
 
     #[test]
     fn a_parking_that_the_session_has_ended_reports_no_change() {
-        let (session, list) = (SessionActivity::new(clock::now()), Arc::default());
+        let session = SessionActivity::new(clock::now());
+        let list = Arc::default();
         let follower = Parking::new(&session, 7, [Some(&list), None]).for_leader();
         list.wake_all();
         drop(follower);

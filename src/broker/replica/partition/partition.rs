@@ -158,7 +158,8 @@ impl Partition {
         background: Arc<BackgroundWork>,
     ) -> Self {
         let reader = log.reader;
-        let (start, end) = (reader.local_start().0, reader.log_end_offset());
+        let start = reader.local_start().0;
+        let end = reader.log_end_offset();
         let high_watermark = log.dir.high_watermark(&name).clamp(start, end);
         Self {
             name,
@@ -331,9 +332,10 @@ impl Partition {
         // A wrong high watermark takes the partition offline before this lock is released.
         let leadership = self.leadership();
         self.check_online()?;
-        match self.is_outdated(leadership.state()) {
-            true => Err(PartitionFault::NotLeader),
-            false => leadership.is_committed(end_offset, epoch),
+        if self.is_outdated(leadership.state()) {
+            Err(PartitionFault::NotLeader)
+        } else {
+            leadership.is_committed(end_offset, epoch)
         }
     }
 
@@ -445,18 +447,17 @@ impl Partition {
         // The log stays locked for both changes, so that appends see one leader epoch everywhere.
         let mut log = self.log.lock();
         let end = log.log_end_offset();
-        let started = match new.leader == self.local_node && !self.is_offline() {
-            true => {
-                let is_elected = new.leader_epoch > LeaderEpoch(0)
-                    && new.replicas.len().max(old.replicas.len()) > 1;
-                if is_elected && old.leader != new.leader {
-                    log.record_takeover(clock::wall_ms());
-                }
-                // An earlier leader may have committed all these records.
-                self.store_leader_end(LeaderEnd::of_leader(new.leader_epoch, end));
-                log.start_leader_epoch(new.leader_epoch, end)
+        let started = if new.leader == self.local_node && !self.is_offline() {
+            let is_elected =
+                new.leader_epoch > LeaderEpoch(0) && new.replicas.len().max(old.replicas.len()) > 1;
+            if is_elected && old.leader != new.leader {
+                log.record_takeover(clock::wall_ms());
             }
-            false => Ok(()),
+            // An earlier leader may have committed all these records.
+            self.store_leader_end(LeaderEnd::of_leader(new.leader_epoch, end));
+            log.start_leader_epoch(new.leader_epoch, end)
+        } else {
+            Ok(())
         };
         // The first fetch of a follower acknowledges the records that it has recovered.
         self.require_flush_of_hidden_records();
@@ -602,7 +603,8 @@ impl Partition {
     pub(crate) fn write_failed(&self, fault: Fault) -> PartitionFault {
         self.report_fault(&fault);
         if fault.is_disk_full() {
-            let (node, state) = (self.local_node, self.leader_and_isr());
+            let node = self.local_node;
+            let state = self.leader_and_isr();
             let is_all_committed = self.high_watermark() == self.reader.log_end_offset();
             let withdraws =
                 self.withdrawal

@@ -104,7 +104,8 @@ impl Partition {
         source: RecordSource,
         read: impl Fn(&RecordSource) -> Result<T, Fault> + Send + 'static,
     ) -> Result<T, RemoteFault> {
-        let (offset, is_cached) = (source.offset, source.excerpt.is_some());
+        let offset = source.offset;
+        let is_cached = source.excerpt.is_some();
         if let Ok(found) = disk::with_nonblocking_reads(|| read(&source)) {
             return Ok(found);
         }
@@ -158,25 +159,32 @@ impl Partition {
         enough: u64,
         patience: Duration,
     ) -> Result<u64, PartitionFault> {
-        let (mut from, mut count) = (offsets.start, 0);
+        let mut from = offsets.start;
+        let mut count = 0;
         while from < offsets.end && count < enough {
             from = from.max(self.reader().log_start_offset());
             let deadline = clock::now() + patience;
-            let source = (self.wait_for_record_source(from, Access::Sequential, deadline)).await?;
+            let source = self
+                .wait_for_record_source(from, Access::Sequential, deadline)
+                .await?;
             let is_local = source.excerpt.is_none();
-            let (start, missing) = (source.offset, enough - count);
-            let end = match is_local {
-                true => offsets.end,
-                false => offsets.end.min(source.reader.log_end_offset()),
+            let start = source.offset;
+            let missing = enough - count;
+            let end = if is_local {
+                offsets.end
+            } else {
+                offsets.end.min(source.reader.log_end_offset())
             };
             let count_in = move |it: &RecordSource| it.reader.count_records(start..end, missing);
-            let found = match is_local {
-                true => self.run_blocking_read(move || count_in(&source)).await?,
-                false => self.read_source(source, count_in).await?,
+            let found = if is_local {
+                self.run_blocking_read(move || count_in(&source)).await?
+            } else {
+                self.read_source(source, count_in).await?
             };
             // A segment may have left the disk meanwhile.
             if !(is_local && self.is_remote(start.max(self.reader().log_start_offset()))) {
-                (from, count) = (end, count + found);
+                from = end;
+                count = count + found;
             }
         }
         Ok(count)
@@ -249,7 +257,9 @@ impl Partition {
             let Some(offset) = repeat_until(deadline, approach).await? else {
                 return Ok(None);
             };
-            let source = (self.wait_for_record_source(offset, Access::Search, deadline)).await?;
+            let source = self
+                .wait_for_record_source(offset, Access::Search, deadline)
+                .await?;
             // For an offset that was deleted meanwhile, the source is the local log.
             if offset < self.reader().log_start_offset() {
                 continue;
@@ -304,11 +314,15 @@ impl Partition {
         deadline: Instant,
     ) -> Result<Option<TimestampAndOffset>, PartitionFault> {
         let (mut low, mut high) = timestamps.into_inner();
-        let (mut wanted, mut found) = (high, None);
+        let mut wanted = high;
+        let mut found = None;
         while low <= high {
             match self.offset_by_time(wanted, i64::MAX, deadline).await? {
                 Some(record) if record.timestamp >= high => return Ok(Some(record)),
-                Some(record) => (low, found) = (record.timestamp + 1, Some(record)),
+                Some(record) => {
+                    low = record.timestamp + 1;
+                    found = Some(record);
+                }
                 None => high = wanted - 1,
             }
             wanted = low.midpoint(high);

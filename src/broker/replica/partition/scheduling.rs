@@ -17,9 +17,10 @@ impl Partition {
         if !self.is_cleanup_queued.load(Ordering::Relaxed)
             && !self.is_cleanup_queued.swap(true, Ordering::AcqRel)
         {
-            let changed = match self.reader().config().compact {
-                true => &self.background.cleaning,
-                false => &self.background.retention,
+            let changed = if self.reader().config().compact {
+                &self.background.cleaning
+            } else {
+                &self.background.retention
             };
             changed.insert(self.key());
         }

@@ -56,7 +56,8 @@ impl Partition {
                 return Ok(other);
             }
         };
-        let (reader, readable) = (self.reader().clone(), portion.readable);
+        let reader = self.reader().clone();
+        let readable = portion.readable;
         let lookup = move || reader.offset_after(&portion);
         let end_offset = match self.read_inline(&lookup) {
             Some(offset) => offset,

@@ -19,7 +19,8 @@ impl Partition {
     pub async fn local_segments(&self) -> Result<Vec<LocalSegment>, PartitionFault> {
         self.check_online()?;
         let reader = self.reader().clone();
-        let (now_ms, ages) = (clock::wall_ms(), RecordAges::of(&self.name, &reader));
+        let now_ms = clock::wall_ms();
+        let ages = RecordAges::of(&self.name, &reader);
         let list = move || {
             match reader.verify_segment_ages(now_ms, &ages) {
                 // The largest timestamp in the index counts then, as for other logs.

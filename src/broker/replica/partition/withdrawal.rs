@@ -45,7 +45,8 @@ impl Withdrawal {
             && is_all_committed
             && self.next_handover.is_none_or(|at| at <= now)
         {
-            (self.is_requested, self.next_handover) = (true, Some(now + HANDOVER_INTERVAL));
+            self.is_requested = true;
+            self.next_handover = Some(now + HANDOVER_INTERVAL);
         }
         self.is_requested
     }
@@ -72,7 +73,8 @@ mod tests {
     /// Node 1 leads, and two of three replicas must be in sync.
     fn state(isr: &[i32]) -> LeaderAndIsr {
         let mut state = LeaderAndIsr::unknown();
-        (state.leader, state.limits.min_in_sync) = (NodeId(1), 2);
+        state.leader = NodeId(1);
+        state.limits.min_in_sync = 2;
         state.replicas = [1, 2, 3].map(NodeId).into();
         state.isr = isr.iter().copied().map(NodeId).collect();
         state
@@ -97,7 +99,9 @@ mod tests {
 
     #[test]
     fn a_leader_that_is_elected_again_stays_for_a_while() {
-        let (mut it, state, now) = (Withdrawal::default(), state(&[1, 2, 3]), clock::now());
+        let mut it = Withdrawal::default();
+        let state = state(&[1, 2, 3]);
+        let now = clock::now();
         assert!(it.disk_full(NodeId(1), &state, true, now));
         it.registration_changed();
         assert!(!it.disk_full(NodeId(1), &state, true, now));

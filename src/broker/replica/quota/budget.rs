@@ -94,15 +94,17 @@ impl Budget {
         let since = self.updated.unwrap_or(now);
         self.updated = Some(since.max(now));
         if std::mem::replace(&mut self.bytes_per_second, bytes_per_second) != bytes_per_second {
-            (self.balance, self.last_demand) = (0.0, None);
+            self.balance = 0.0;
+            self.last_demand = None;
             self.served.clear();
             return;
         }
         // Credit makes up for slow responses during a move. It would make a new move too quick.
         let is_in_use = |at: Instant| now.duration_since(at) < self.window.whole;
-        let credit_max = match self.last_demand.is_some_and(is_in_use) {
-            true => self.limit().amount_in(self.window.sample),
-            false => 0.0,
+        let credit_max = if self.last_demand.is_some_and(is_in_use) {
+            self.limit().amount_in(self.window.sample)
+        } else {
+            0.0
         };
         let earned = self.limit().amount_in(now.duration_since(since));
         self.balance = (self.balance + earned).min(credit_max);
@@ -124,7 +126,8 @@ impl Budget {
     }
 
     pub(super) fn record(&mut self, peer: Peer, transfer: Transfer, now: Instant) {
-        let (granted, in_sync) = (transfer.granted as f64, transfer.in_sync as f64);
+        let granted = transfer.granted as f64;
+        let in_sync = transfer.in_sync as f64;
         let unlimited = Limit::with_short_delays(UNLIMITED as f64, self.window);
         self.traffic.record(now, granted + in_sync, unlimited);
         if self.bytes_per_second == UNLIMITED {

@@ -78,9 +78,10 @@ impl ReplicaManager {
                     None => self.background.isr_proposals.insert(key),
                 }
             }
-            match is_accepted {
-                true => backoff = BACKOFF,
-                false => clock::sleep(backoff.next_delay(RETRY_DELAY_MAX)).await,
+            if is_accepted {
+                backoff = BACKOFF;
+            } else {
+                clock::sleep(backoff.next_delay(RETRY_DELAY_MAX)).await
             }
         }
     }
@@ -108,7 +109,8 @@ impl ReplicaManager {
         let Some(partition) = self.partition(key.0, key.1) else {
             return;
         };
-        let (name, changes) = (&partition.name, &self.isr_changes);
+        let name = &partition.name;
+        let changes = &self.isr_changes;
         let isr: Vec<_> = proposal.members.iter().map(|(id, _)| id.0).collect();
         let counter = match decision {
             IsrDecision::Accepted { .. } if proposal.is_expansion => {

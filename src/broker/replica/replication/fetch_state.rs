@@ -48,7 +48,8 @@ impl FetchState {
                 false
             }
             Self::Delayed { backoff, .. } | Self::Probing(backoff) => {
-                (*self, *wait_max) = (Self::Probing(backoff), Duration::ZERO);
+                *self = Self::Probing(backoff);
+                *wait_max = Duration::ZERO;
                 true
             }
         }
@@ -156,7 +157,8 @@ mod tests {
 
     #[test]
     fn a_follower_that_is_ahead_of_its_leader_retries_after_a_millisecond() {
-        let (mut state, now) = (FetchState::new(), clock::now());
+        let mut state = FetchState::new();
+        let now = clock::now();
         assert_eq!(request(&mut state, now), (true, 0));
         state.fail(SECOND, now);
         state.finish_request();
@@ -169,7 +171,8 @@ mod tests {
 
     #[test]
     fn a_lasting_failure_reaches_the_longest_delay_and_is_logged_once() {
-        let (mut state, now) = (FetchState::new(), clock::now());
+        let mut state = FetchState::new();
+        let now = clock::now();
         assert_eq!((0..100).filter(|_| state.fail(SECOND, now)).count(), 1);
         assert_eq!(request(&mut state, now + SECOND * 9 / 10), (false, 100));
         assert_eq!(request(&mut state, now + SECOND), (true, 0));

@@ -110,7 +110,8 @@ impl Followed {
 
     /// Stores in the partition whether its leader serves it, which decides about reads of consumers.
     fn share_responses(&mut self, responses: Option<&Arc<ResponseTime>>) {
-        let (epoch, is_served) = (self.position.leader_epoch, responses.is_some());
+        let epoch = self.position.leader_epoch;
+        let is_served = responses.is_some();
         if self.shared_responses.is_some() == is_served {
             return;
         }
@@ -246,7 +247,8 @@ impl Fetcher {
     /// Decides which unsettled partitions are in the next request. Returns the time after which others
     /// must be added.
     fn update_session(&mut self, now: Instant) -> Duration {
-        let (mut wait_max, mut waiting) = (Duration::MAX, Vec::new());
+        let mut wait_max = Duration::MAX;
+        let mut waiting = Vec::new();
         self.unsettled.retain(|key| {
             let found = self.partitions.get_mut(key);
             let Some(it) = found.filter(|it| !it.partition.is_offline()) else {
@@ -269,9 +271,10 @@ impl Fetcher {
                 return true;
             }
             it.throttle.admission = Admission::Free;
-            match it.state.join_request(&mut wait_max, now) {
-                true => self.link.session.set(*key, it.position),
-                false => self.link.session.remove(*key),
+            if it.state.join_request(&mut wait_max, now) {
+                self.link.session.set(*key, it.position)
+            } else {
+                self.link.session.remove(*key)
             }
             let is_served = matches!(it.state, FetchState::Fetching);
             it.share_responses(is_served.then_some(&self.responses));
@@ -300,7 +303,8 @@ impl Fetcher {
 
     /// Counts the records of throttled partitions for the quota.
     fn count_results(&mut self, results: &Results) {
-        let (mut transfer, now) = (Transfer::default(), clock::now());
+        let mut transfer = Transfer::default();
+        let now = clock::now();
         for (key, fetched) in results {
             let (Fetched::Records(records), Some(it)) = (fetched, self.partitions.get_mut(key))
             else {
@@ -456,13 +460,15 @@ impl Fetcher {
         exchange: &mut Exchange<T>,
         is_held: bool,
     ) -> Result<Outcome<T>, Interruption> {
-        let (manager, applied_limit) = (&self.manager, self.applied_limit);
+        let manager = &self.manager;
+        let applied_limit = self.applied_limit;
         let is_released = |it: &Followed| {
             it.throttle.admission == Admission::Withheld
                 && (!it.needs_grant(manager.node)
                     || manager.follower_quota.limit() != applied_limit)
         };
-        let (partitions, unsettled) = (&self.partitions, &self.unsettled);
+        let partitions = &self.partitions;
+        let unsettled = &self.unsettled;
         let has_released = || {
             unsettled
                 .iter()
@@ -499,26 +505,27 @@ impl Fetcher {
     }
 
     async fn pause_after_failure(&mut self, cause: impl Display) {
-        let (leader, delay) = (
-            self.id.leader,
-            self.backoff.next_delay(self.config.backoff_max),
-        );
-        match has_become_lasting(&self.backoff) {
-            true => warn!(leader = leader.0, %cause, "cannot fetch from a leader, retrying"),
-            false => debug!(leader = leader.0, %cause, "a request to a leader failed"),
+        let leader = self.id.leader;
+        let delay = self.backoff.next_delay(self.config.backoff_max);
+        if has_become_lasting(&self.backoff) {
+            warn!(leader = leader.0, %cause, "cannot fetch from a leader, retrying")
+        } else {
+            debug!(leader = leader.0, %cause, "a request to a leader failed")
         }
         self.pause(delay).await;
     }
 
     async fn apply_results(&mut self, results: Results) {
         let mut writes = FuturesUnordered::new();
-        let (mut truncations, mut out_of_range) = (Vec::new(), Vec::new());
+        let mut truncations = Vec::new();
+        let mut out_of_range = Vec::new();
         let mut moved_to_tier = Vec::new();
         self.worker_time
             .begin_response(results.values().map(record_bytes).sum());
         for (key, fetched) in results {
             let followed = &self.partitions[&key];
-            let (partition, position) = (followed.partition.clone(), followed.position);
+            let partition = followed.partition.clone();
+            let position = followed.position;
             let first_fetched = followed.first_fetched_offset;
             if let Fetched::Records(records) = &fetched
                 && partition
@@ -603,7 +610,8 @@ impl Fetcher {
     /// Moves the end of a log into the leader's log. Returns `None` if the leader did not respond.
     async fn move_into_range(&mut self, key: PartitionKey) -> Option<()> {
         let followed = &self.partitions[&key];
-        let (name, position) = (&followed.partition.name, followed.position);
+        let name = &followed.partition.name;
+        let position = followed.position;
         let [start, end] =
             follower_fetch::log_range_requests(self.manager.node, name, position.leader_epoch);
         let responses = [
@@ -619,7 +627,8 @@ impl Fetcher {
     /// Lets a log continue behind the records that its leader has only in remote storage.
     async fn skip_remote_part(&mut self, key: PartitionKey) {
         let followed = &self.partitions[&key];
-        let (partition, epoch) = (&followed.partition, followed.position.leader_epoch);
+        let partition = &followed.partition;
+        let epoch = followed.position.leader_epoch;
         let config = partition.reader().config();
         let history = match self.manager.background.tier.get() {
             None => Err(FollowerFault::NoRemoteStore),
@@ -627,7 +636,9 @@ impl Fetcher {
             Some(_) if config.tiering.is_none() && config.deletes_remote_part => {
                 Err(FollowerFault::Outdated)
             }
-            Some(tier) => (tier.resume_point(key, epoch)).ok_or(FollowerFault::AwaitsRemoteHistory),
+            Some(tier) => tier
+                .resume_point(key, epoch)
+                .ok_or(FollowerFault::AwaitsRemoteHistory),
         };
         match history {
             Ok(it) => {
@@ -642,8 +653,10 @@ impl Fetcher {
         let Some(truncation) = truncation else {
             return self.record_result(key, Err(FollowerFault::NoCommonOffset));
         };
-        let (followed, manager) = (&self.partitions[&key], self.manager.clone());
-        let (partition, position) = (followed.partition.clone(), followed.position);
+        let followed = &self.partitions[&key];
+        let manager = self.manager.clone();
+        let partition = followed.partition.clone();
+        let position = followed.position;
         let truncated = followed
             .partition
             .run_blocking_write(move || manager.truncate(&partition, &position, &truncation));
@@ -677,12 +690,12 @@ impl Fetcher {
         it.position = position;
         it.first_fetched_offset = it.first_fetched_offset.min(position.log_end_offset);
         let Err(cause) = result else { return };
-        let (partition, leader) = (&it.partition.name, self.id.leader);
-        match it.state.fail(self.config.backoff_max, clock::now()) {
-            true => {
-                warn!(%partition, leader = leader.0, %cause, "cannot replicate a partition, retrying")
-            }
-            false => debug!(%partition, leader = leader.0, %cause, "a fetch of a partition failed"),
+        let partition = &it.partition.name;
+        let leader = self.id.leader;
+        if it.state.fail(self.config.backoff_max, clock::now()) {
+            warn!(%partition, leader = leader.0, %cause, "cannot replicate a partition, retrying")
+        } else {
+            debug!(%partition, leader = leader.0, %cause, "a fetch of a partition failed")
         }
     }
 }
@@ -707,9 +720,10 @@ async fn until_interrupted(
         if kept == 0 || (is_held && (added > 0 || has_released())) {
             clock::sleep(ABANDON_DELAY).await;
             // For many new partitions, a new session is cheaper than requests without one.
-            return match (1..=kept).contains(&added) {
-                true => Interruption::NewPartitions,
-                false => Interruption::Obsolete,
+            return if (1..=kept).contains(&added) {
+                Interruption::NewPartitions
+            } else {
+                Interruption::Obsolete
             };
         }
     }

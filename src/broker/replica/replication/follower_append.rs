@@ -45,9 +45,10 @@ impl Partition {
         self.check_online()?;
         let is_following = self.leadership().is_following(position.leader_epoch);
         let has_role = is_following || self.held_epoch() == Some(position.leader_epoch);
-        match has_role && log.log_end_offset() == position.log_end_offset {
-            true => Ok(()),
-            false => Err(FollowerFault::Outdated),
+        if has_role && log.log_end_offset() == position.log_end_offset {
+            Ok(())
+        } else {
+            Err(FollowerFault::Outdated)
         }
     }
 
@@ -100,7 +101,8 @@ impl Partition {
         if batches.len() <= inline_bytes_max
             && self.continues_epochs(&batches, &position)
             && let Some(Some(appended)) = self.write_inline(|mut log| {
-                let (end, now_ms) = (position.log_end_offset, clock::wall_ms());
+                let end = position.log_end_offset;
+                let now_ms = clock::wall_ms();
                 let headers = AnyBatches::new(&batches).flatten().map(|it| it.header(end));
                 log.first_batch_that_may_sync(headers, position.leader_epoch, now_ms)
                     .is_none()

@@ -101,7 +101,8 @@ async fn fetch_and_checkpoint(node: &TestNode, high_watermark: i64) {
 async fn responses_of_a_replaced_leader_change_nothing() {
     let dir = TempDir::new();
     let node = former_leader(dir.path());
-    let (partition, old) = (node.partition(), position(&node));
+    let partition = node.partition();
+    let old = position(&node);
     elect(&node, ME);
     let stored = partition
         .store_fetched(old, response(9, 1), usize::MAX)
@@ -138,7 +139,8 @@ fn a_batch_around_the_log_start_is_not_stored_on_the_worker() {
         for (base_offset, is_on_worker) in [(20, true), (19, false)] {
             let dir = TempDir::new();
             let node = former_leader(dir.path());
-            let (partition, restart) = (node.partition(), Truncation::RestartAt(20));
+            let partition = node.partition();
+            let restart = Truncation::RestartAt(20);
             let restarted = node
                 .manager
                 .truncate(&partition, &position(&node), &restart);
@@ -190,7 +192,8 @@ async fn a_truncation_removes_whole_batches_and_lowers_the_checkpoints() {
     let dir = TempDir::new();
     let node = former_leader(dir.path());
     fetch_and_checkpoint(&node, 12).await;
-    let (partition, log_dir) = (node.partition(), node.partition().dir());
+    let partition = node.partition();
+    let log_dir = node.partition().dir();
     log_dir
         .set_cleaner_offset(&partition.name, Some(9))
         .unwrap();
@@ -208,7 +211,8 @@ async fn a_truncation_removes_whole_batches_and_lowers_the_checkpoints() {
 #[tokio::test]
 async fn after_a_crash_during_a_truncation_each_batch_has_its_epoch() {
     let dir = TempDir::new();
-    let (root, left) = (dir.path().join("node"), dir.path().join("left"));
+    let root = dir.path().join("node");
+    let left = dir.path().join("left");
     let node = former_leader(&root);
     store(&node, response(9, 1)).await.unwrap();
     node.partition().flush_now().unwrap();
@@ -216,7 +220,8 @@ async fn after_a_crash_during_a_truncation_each_batch_has_its_epoch() {
     let all = batches(&node.partition());
     sim_disk::start_recording_in(&root).unwrap();
     truncate(&node, 3).unwrap();
-    let (operations, mut rng) = (sim_disk::stop_recording(), TestRng(1));
+    let operations = sim_disk::stop_recording();
+    let mut rng = TestRng(1);
     for at in (operations.initial_len()..=operations.len()).flat_map(|at| [at; 4]) {
         let crashed = operations.crash_before(at, &mut |bound| rng.next_below(bound));
         crashed.restore(&root, &left).unwrap();
@@ -257,7 +262,8 @@ async fn a_truncation_on_a_full_disk_leaves_no_offset_above_the_log() {
     let dir = TempDir::new();
     let node = former_leader(dir.path());
     fetch_and_checkpoint(&node, 3).await;
-    let (partition, log_dir) = (node.partition(), node.partition().dir());
+    let partition = node.partition();
+    let log_dir = node.partition().dir();
     log_dir
         .set_cleaner_offset(&partition.name, Some(9))
         .unwrap();

@@ -113,7 +113,8 @@ impl FollowerThrottle {
         });
         if count > 0 {
             self.batch_bytes = bytes.div_ceil(count);
-            (self.turn_began, self.turn_ended) = (None, Some(now));
+            self.turn_began = None;
+            self.turn_ended = Some(now);
             self.was_passed_over = false;
         }
     }
@@ -128,11 +129,12 @@ pub(super) fn choose(waiting: &mut Vec<Place>, granted: usize, settings: &FetchS
     // Only the first partition with records gets a batch that exceeds its limit.
     let goes_alone =
         |it: &Place| it.was_passed_over || it.batch_bytes > size(settings.partition_bytes_max);
-    let count = match waiting.iter().min().is_some_and(goes_alone) {
-        true => 1,
-        false => granted
+    let count = if waiting.iter().min().is_some_and(goes_alone) {
+        1
+    } else {
+        granted
             .min(size(settings.response_bytes_max))
-            .div_ceil(size(settings.partition_bytes_max)),
+            .div_ceil(size(settings.partition_bytes_max))
     };
     if count < waiting.len() {
         waiting.select_nth_unstable(count);
@@ -183,7 +185,8 @@ mod tests {
 
     #[test]
     fn partitions_share_a_large_grant_but_one_that_got_nothing_goes_alone() {
-        let (mut partitions, mut now) = (<[FollowerThrottle; 3]>::default(), clock::now());
+        let mut partitions = <[FollowerThrottle; 3]>::default();
+        let mut now = clock::now();
         let turns = [(1, 0), (1000, 1), (9999, 0), (1001, 2), (usize::MAX, 1)];
         let requests = turns.map(|(granted, served)| {
             let chosen = request(&mut partitions, granted, now);
@@ -196,7 +199,8 @@ mod tests {
 
     #[test]
     fn partitions_whose_batches_exceed_the_fetch_size_go_one_by_one() {
-        let (mut partitions, mut now) = (<[FollowerThrottle; 2]>::default(), clock::now());
+        let mut partitions = <[FollowerThrottle; 2]>::default();
+        let mut now = clock::now();
         for (granted, next) in [(1, 0), (1, 1), (9999, 0), (9999, 1)] {
             assert_eq!(request(&mut partitions, granted, now), [next]);
             now += TURN / 10;
@@ -206,7 +210,8 @@ mod tests {
 
     #[test]
     fn a_partition_that_gets_no_records_keeps_its_turn_for_a_while() {
-        let (mut partitions, now) = (<[FollowerThrottle; 3]>::default(), clock::now());
+        let mut partitions = <[FollowerThrottle; 3]>::default();
+        let now = clock::now();
         let at = |halves| request(&mut partitions, 1, now + TURN * halves / 2);
         assert_eq!([0, 1, 2, 3, 4].map(at), [[0], [0], [1], [1], [2]]);
     }
@@ -223,7 +228,8 @@ mod tests {
 
     #[test]
     fn a_follower_keeps_pace_for_as_long_as_the_high_watermark_may_wait_for_it() {
-        let (mut throttle, start) = (FollowerThrottle::default(), clock::now());
+        let mut throttle = FollowerThrottle::default();
+        let start = clock::now();
         let paces = [(10, 0), (20, 1), (20, 2), (20, 30), (20, 31)].map(|(committed, second)| {
             let now = start + Duration::from_secs(second);
             throttle.record_response(&response(committed, &[]), LAG_MAX, now);
@@ -234,7 +240,9 @@ mod tests {
 
     #[test]
     fn a_request_asks_for_several_whole_batches() {
-        let (mut throttle, one, now) = (FollowerThrottle::default(), batch(3, 7), clock::now());
+        let mut throttle = FollowerThrottle::default();
+        let one = batch(3, 7);
+        let now = clock::now();
         assert_eq!(throttle.grant(10, now), 10);
         let cut = &one.repeat(3)[..3 * one.len() - 1];
         throttle.record_response(&response(99, cut), LAG_MAX, now);

@@ -60,7 +60,8 @@ impl Partition {
         let is_unclean = (next.recovery == LeaderRecovery::Recovering || may_be_snapshot)
             && next.replicas.len() > 1;
         // A segment is uploaded only after its transactions have ended.
-        let lacks_marker = (log.first_open_txn_offset())
+        let lacks_marker = log
+            .first_open_txn_offset()
             .is_some_and(|it| log.has_remote_part() && it < log.local_start().0);
         let is_incomplete =
             is_unclean || lacks_marker || log.log_start_offset() == log.log_end_offset();
@@ -69,7 +70,9 @@ impl Partition {
             && next.leader_epoch > self.leader_and_isr().leader_epoch.max(LeaderEpoch(0))
             && (is_incomplete || self.may_be_restored(next.leader_epoch));
         if is_held {
-            (self.hold.is_for_rebuild).store(!is_incomplete, Ordering::SeqCst);
+            self.hold
+                .is_for_rebuild
+                .store(!is_incomplete, Ordering::SeqCst);
             self.hold.epoch.store(next.leader_epoch.0, Ordering::SeqCst);
         }
         is_held
@@ -80,7 +83,8 @@ impl Partition {
     fn may_be_restored(&self, epoch: LeaderEpoch) -> bool {
         let log = self.reader();
         let offset = (log.log_end_offset() - MARKERS_MAX - 1).max(log.log_start_offset());
-        (log.epoch_at(offset)).is_some_and(|it| epoch.is_rebuilt_since(it))
+        log.epoch_at(offset)
+            .is_some_and(|it| epoch.is_rebuilt_since(it))
     }
 
     /// Holds the leader of this epoch, and queues it for [`ReplicaManager::next_held_leaders`].
@@ -94,7 +98,9 @@ impl Partition {
     /// The current epoch, if this node leads in it but is held.
     pub fn held_epoch(&self) -> Option<LeaderEpoch> {
         let is_current = |it: &LeaderEpoch| *it == self.leader_and_isr().leader_epoch;
-        (self.hold.epoch()).filter(|it| is_current(it) && self.check_online().is_ok())
+        self.hold
+            .epoch()
+            .filter(|it| is_current(it) && self.check_online().is_ok())
     }
 
     /// Whether nothing but a rebuild of the quorum suggests that the held leader lacks records.
@@ -109,10 +115,8 @@ impl Partition {
         marker: Bytes,
     ) -> Result<(), PartitionFault> {
         let role = Some(self.leader_and_isr()).filter(|it| it.leader_epoch == epoch);
-        let (role, proof) = (
-            role.ok_or(PartitionFault::NotLeader)?,
-            TransactionVerification::NotRequired,
-        );
+        let role = role.ok_or(PartitionFault::NotLeader)?;
+        let proof = TransactionVerification::NotRequired;
         let appended =
             self.append_as_leader(role, marker, AppendOrigin::Coordinator, proof, false, None);
         match appended.await {
@@ -124,7 +128,10 @@ impl Partition {
 
     pub fn release(&self, epoch: LeaderEpoch) {
         let order = Ordering::SeqCst;
-        let _ = (self.hold.epoch).compare_exchange(epoch.0, NOT_HELD, order, order);
+        let _ = self
+            .hold
+            .epoch
+            .compare_exchange(epoch.0, NOT_HELD, order, order);
         self.watch_open_transaction();
         self.wake_all();
     }
@@ -162,7 +169,9 @@ impl ReplicaManager {
             last_epoch: None,
             bytes_max: 0,
         };
-        let (this, held, end) = (self.clone(), partition.clone(), history.end_offset);
+        let this = self.clone();
+        let held = partition.clone();
+        let end = history.end_offset;
         let replace = move || {
             let truncation = Truncation::BehindRemotePart(Arc::new(history));
             match this.truncate(&held, &position, &truncation) {

@@ -58,7 +58,8 @@ impl LeaderLink {
     where
         R: Callable + Send + 'static,
     {
-        let (target, connection) = (self.target.clone(), self.connection.take());
+        let target = self.target.clone();
+        let connection = self.connection.take();
         Box::pin(async move {
             let mut connection = match connection {
                 Some(connection) => connection,

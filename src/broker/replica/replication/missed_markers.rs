@@ -22,7 +22,8 @@ impl Partition {
         first_fetched_offset: i64,
         batches: &Bytes,
     ) -> bool {
-        let (reader, end) = (self.reader(), position.log_end_offset);
+        let reader = self.reader();
+        let end = position.log_end_offset;
         let is_earlier = |offset: i64| offset < first_fetched_offset;
         if !reader.first_open_txn_offset().is_some_and(is_earlier) {
             return false;

@@ -43,7 +43,8 @@ impl ReplicaManager {
             running: BTreeMap::new(),
             basis: None,
         };
-        let (this, group) = (self.clone(), tasks.clone());
+        let this = self.clone();
+        let group = tasks.clone();
         tasks.spawn("replication", async move {
             tokio::select! {
                 biased;
@@ -115,7 +116,8 @@ impl Fetchers {
             let (sender, receiver) =
                 watch::channel(FetcherAssignment::new(partitions, metadata_version));
             self.running.insert(id.clone(), sender);
-            let (connector, manager) = (self.connector.clone(), self.manager.clone());
+            let connector = self.connector.clone();
+            let manager = self.manager.clone();
             let fetcher = Fetcher::new(id, receiver, self.config, connector, manager);
             self.tasks.spawn("replica-fetcher", fetcher.run());
         }
@@ -130,7 +132,8 @@ impl Fetchers {
         among: Option<&HashSet<PartitionKey>>,
     ) -> BTreeMap<(NodeId, u32, DirectoryId), AssignedPartitions> {
         let mut followed = BTreeMap::<_, AssignedPartitions>::new();
-        let (node, brokers) = (self.manager.node, &image.brokers);
+        let node = self.manager.node;
+        let brokers = &image.brokers;
         if brokers.sorted().iter().all(|it| it.id == node) {
             return followed;
         }
@@ -235,7 +238,8 @@ mod tests {
         assert_eq!(assignment.borrow().take_changes().len(), 1000);
         for (records, is_followed) in [(creation(0).to_vec(), true), (deletion(0).to_vec(), false)]
         {
-            let (image, before) = (apply(&manager, records), allocated_bytes());
+            let image = apply(&manager, records);
+            let before = allocated_bytes();
             fetchers.assign_partitions(&image);
             let bytes = allocated_bytes() - before;
             assert!(bytes < 6000, "{bytes} bytes");

@@ -84,9 +84,10 @@ impl ReplicaManager {
                 self.checkpoint_high_watermarks(&dir);
             }
         }
-        match partition.is_offline() {
-            true => Err(PartitionFault::Offline.into()),
-            false => Ok(()),
+        if partition.is_offline() {
+            Err(PartitionFault::Offline.into())
+        } else {
+            Ok(())
         }
     }
 
@@ -99,10 +100,12 @@ impl ReplicaManager {
         if dir.cleaned_to(&partition.name) > Some(partition.reader().log_end_offset()) {
             dir.reset_cleaner_offset(&partition.name)?;
         }
-        let (topic, has_lower_start) = (&partition.name.topic, decreased.log_start_offset);
-        match decreased.recovery_point || has_lower_start {
-            true => self.dirs.checkpoint_truncation(dir, topic, has_lower_start),
-            false => Ok(()),
+        let topic = &partition.name.topic;
+        let has_lower_start = decreased.log_start_offset;
+        if decreased.recovery_point || has_lower_start {
+            self.dirs.checkpoint_truncation(dir, topic, has_lower_start)
+        } else {
+            Ok(())
         }
     }
 }
@@ -114,7 +117,10 @@ impl Partition {
         let role = self.leader_and_isr();
         let is_outdated_leader = |last: LeaderEpoch| {
             position.leader_epoch.is_rebuilt_since(last)
-                || (role.unclean_elections.last()).is_some_and(|it| it.leader_epoch > last)
+                || role
+                    .unclean_elections
+                    .last()
+                    .is_some_and(|it| it.leader_epoch > last)
         };
         position.last_epoch.is_some_and(is_outdated_leader)
             || matches!(truncation, Truncation::To(offset) if *offset < self.high_watermark())
@@ -135,16 +141,18 @@ impl Partition {
             self.check_position(&log, position)?;
             log.check_descriptors_for_truncation()
                 .map_err(|fault| self.write_failed(fault))?;
-            let (tail, before) = (log.tail(offset), (log.log_start_offset(), self.dir().id()));
+            let tail = log.tail(offset);
+            let before = (log.log_start_offset(), self.dir().id());
             // The copy may take minutes, and a wait for the log counts as a disk that hangs.
             drop(log);
             let dir = tail.set_aside().map_err(|fault| {
                 let log = self.log.lock();
                 let has_same_files = (log.log_start_offset(), self.dir().id()) == before
                     && self.check_position(&log, position).is_ok();
-                match has_same_files {
-                    true => self.write_failed(fault).into(),
-                    false => FollowerFault::Outdated,
+                if has_same_files {
+                    self.write_failed(fault).into()
+                } else {
+                    FollowerFault::Outdated
                 }
             })?;
             *self.saved_tail.lock() = Some(wanted.into());
@@ -154,7 +162,8 @@ impl Partition {
     }
 
     fn truncate_log(&self, log: &mut Log, truncation: &Truncation) -> Result<Decreased, Fault> {
-        let (point, start) = (log.recovery_point(), log.log_start_offset());
+        let point = log.recovery_point();
+        let start = log.log_start_offset();
         let now_ms = clock::wall_ms();
         let deleted_files = match *truncation {
             Truncation::To(offset) => log.truncate_to(log.batch_start_at(offset)?, now_ms)?,
@@ -175,7 +184,8 @@ impl Partition {
     /// Returns whether committed records were removed.
     fn after_truncation(&self, before: &FollowerPosition, truncation: &Truncation) -> bool {
         let offsets = self.offsets();
-        let (from, to) = (before.log_end_offset, offsets.log_end_offset);
+        let from = before.log_end_offset;
+        let to = offsets.log_end_offset;
         let required_flush = &self.durability.required_end_offset;
         required_flush.fetch_min(to, Ordering::AcqRel);
         let local_start = self.reader().local_start().0;

@@ -63,7 +63,8 @@ mod tests {
 
     #[test]
     fn quick_appends_stay_on_the_worker_and_take_turns() {
-        let (mut time, now) = (WorkerTime::default(), clock::now());
+        let mut time = WorkerTime::default();
+        let now = clock::now();
         let turns = [(); 3].map(|()| {
             time.record_append(now, now + TURN * 2 / 5);
             time.is_turn_over()
@@ -75,7 +76,8 @@ mod tests {
 
     #[test]
     fn large_appends_leave_the_worker_only_if_they_can_overlap() {
-        let (mut time, append) = (WorkerTime::default(), INLINE_BYTES + 1);
+        let mut time = WorkerTime::default();
+        let append = INLINE_BYTES + 1;
         time.begin_response(append);
         assert!(append <= time.inline_bytes_max(clock::now()));
         time.begin_response(2 * append);
@@ -84,8 +86,10 @@ mod tests {
 
     #[test]
     fn a_slow_disk_gets_a_twentieth_of_the_worker() {
-        let (mut time, start) = (WorkerTime::default(), clock::now());
-        let (append, mut on_worker) = (Duration::from_millis(20), 0);
+        let mut time = WorkerTime::default();
+        let start = clock::now();
+        let append = Duration::from_millis(20);
+        let mut on_worker = 0;
         for now in (0..1000).map(|count| start + append * count) {
             if time.inline_bytes_max(now) > 0 {
                 time.record_append(now, now + append);
@@ -97,7 +101,8 @@ mod tests {
 
     #[test]
     fn a_suspended_process_soon_returns_to_its_worker() {
-        let (mut time, began) = (WorkerTime::default(), clock::now());
+        let mut time = WorkerTime::default();
+        let began = clock::now();
         let ended = began + Duration::from_secs(3600);
         time.record_append(began, ended);
         assert!(time.inline_bytes_max(ended) == 0 && time.inline_bytes_max(ended + PAUSE_MAX) > 0);

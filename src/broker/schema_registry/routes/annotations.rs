@@ -9,7 +9,8 @@ use barnabas_schemas::limits::shortened;
 
 /// Refuses annotations in a request that would keep typed clients from reading any list with them.
 pub(super) fn check(body: &Json, keys: [&str; 2]) -> Result<()> {
-    let (metadata, rule_set) = (body.get(keys[0]), body.get(keys[1]));
+    let metadata = body.get(keys[0]);
+    let rule_set = body.get(keys[1]);
     let is_scalar = |it: &Json| it.as_object().is_none() && it.as_array().is_none();
     let is_list = |it: &Json| it.as_array().is_some_and(|it| it.iter().all(is_scalar));
     let is_map = |it: &Json| it.as_object().is_some_and(|it| it.values().all(is_scalar));
@@ -17,12 +18,12 @@ pub(super) fn check(body: &Json, keys: [&str; 2]) -> Result<()> {
     let is_object = |it: &Json| it.as_object().is_some();
     let has_objects = |it: &Json| it.as_array().is_some_and(|it| it.iter().all(is_object));
     let is_kind = |it: &Json| matches!(it.as_str(), Some("TRANSFORM" | "CONDITION"));
-    let member = |parent: Option<&Json>, key, fits: &dyn Fn(&Json) -> bool, expected| match parent
-        .and_then(|it| it.get(key))
-        .is_none_or(fits)
-    {
-        true => Ok(()),
-        false => Err(Error::wrong_field(key, expected)),
+    let member = |parent: Option<&Json>, key, fits: &dyn Fn(&Json) -> bool, expected| {
+        if parent.and_then(|it| it.get(key)).is_none_or(fits) {
+            Ok(())
+        } else {
+            Err(Error::wrong_field(key, expected))
+        }
     };
     for key in keys {
         member(Some(body), key, &is_object, "an object")?;

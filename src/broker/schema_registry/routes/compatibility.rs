@@ -18,7 +18,8 @@ const BUDGETS_MAX: usize = 8;
 
 /// `version` is the one in the path, if there is one; `None` within it stands for the latest.
 pub(super) fn test(call: &Call<'_>, subject: &str, version: Option<Option<i32>>) -> Result<Done> {
-    let (state, is_verbose) = (call.state, call.flag("verbose"));
+    let state = call.state;
+    let is_verbose = call.flag("verbose");
     let earlier = match version {
         None => state.newest_first(subject, false).collect(),
         Some(None) => Vec::from_iter(state.latest(subject)),
@@ -27,7 +28,8 @@ pub(super) fn test(call: &Call<'_>, subject: &str, version: Option<Option<i32>>)
             vec![found.ok_or_else(|| Error::no_version(number))?]
         }
     };
-    let (draft, config) = (Draft::read(call)?, Config::of(call, Some(subject)));
+    let draft = Draft::read(call)?;
+    let config = Config::of(call, Some(subject));
     let parsed = draft
         .parse(call, &config, false)
         .and_then(|it| it.flaw.map_or(it.schema, Err));
@@ -48,10 +50,12 @@ pub(super) fn problems(
     mut earlier: Vec<&Version>,
     config: &Config,
 ) -> Result<Vec<String>> {
-    let (level, checks_fields) = (config.level(), config.flag("validateFields") == Some(true));
-    let mut problems = match checks_fields {
-        true => of_reserved_fields(schema, annotations, earlier.first().copied()),
-        false => Vec::new(),
+    let level = config.level();
+    let checks_fields = config.flag("validateFields") == Some(true);
+    let mut problems = if checks_fields {
+        of_reserved_fields(schema, annotations, earlier.first().copied())
+    } else {
+        Vec::new()
     };
     if let Some(group) = config.text("compatibilityGroup") {
         earlier.retain(|it| it.content.annotations.property(group) == annotations.property(group));
@@ -103,10 +107,8 @@ fn of_reserved_fields(
             .split(',');
         names.map(str::trim).filter(|it| !it.is_empty()).collect()
     }
-    let (now, before) = (
-        reserved(annotations),
-        latest.map(|it| reserved(&it.content.annotations)),
-    );
+    let now = reserved(annotations);
+    let before = latest.map(|it| reserved(&it.content.annotations));
     let dropped = before.iter().flat_map(|it| it.difference(&now));
     let dropped = dropped.map(|it| format!("The new schema has reserved field {it} removed from its metadata which is present in the old schema's metadata."));
     let used = schema

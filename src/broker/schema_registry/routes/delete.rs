@@ -10,7 +10,8 @@ use barnabas_schemas::json::Json;
 use barnabas_security::audit::Change;
 
 pub(super) fn version(call: &Call<'_>, subject: &str, number: Option<i32>) -> Result<Done> {
-    let (state, is_permanent) = (call.state, call.flag("permanent"));
+    let state = call.state;
+    let is_permanent = call.flag("permanent");
     let version = reads::find(call, subject, number, true)?;
     let number = version.number;
     if version.is_deleted && !is_permanent {
@@ -38,7 +39,8 @@ pub(super) fn version(call: &Call<'_>, subject: &str, number: Option<i32>) -> Re
 }
 
 pub(super) fn subject(call: &Call<'_>, subject: &str) -> Result<Done> {
-    let (state, is_permanent) = (call.state, call.flag("permanent"));
+    let state = call.state;
+    let is_permanent = call.flag("permanent");
     let last = state
         .versions(subject)
         .last()
@@ -56,20 +58,18 @@ pub(super) fn subject(call: &Call<'_>, subject: &str) -> Result<Done> {
     for number in &numbers {
         check_unreferenced(state, (subject, *number), is_permanent, &|it| it == subject)?;
     }
-    let (records, action) = match is_permanent {
-        true => (
+    let (records, action) = if is_permanent {
+        (
             removal(state, subject, &numbers),
             "deleted a subject permanently",
-        ),
-        false => {
-            // Compaction keeps only the last of these records, so it covers the earlier ones.
-            let value =
-                Json::object([("subject", subject.into()), ("version", last.number.into())]);
-            (
-                vec![Key::DeleteSubject(subject.to_owned()).with_value(&value)],
-                "deleted a subject",
-            )
-        }
+        )
+    } else {
+        // Compaction keeps only the last of these records, so it covers the earlier ones.
+        let value = Json::object([("subject", subject.into()), ("version", last.number.into())]);
+        (
+            vec![Key::DeleteSubject(subject.to_owned()).with_value(&value)],
+            "deleted a subject",
+        )
     };
     Ok(Done::changing(
         Json::from_iter(numbers),
@@ -88,9 +88,10 @@ pub(super) fn check_unreferenced(
     let mut uses = state
         .referrers(subject, number)
         .flat_map(|id| state.uses(id, is_permanent));
-    match uses.all(|it| goes_too(it.0)) {
-        true => Ok(()),
-        false => Err(Error::referenced(subject, number)),
+    if uses.all(|it| goes_too(it.0)) {
+        Ok(())
+    } else {
+        Err(Error::referenced(subject, number))
     }
 }
 

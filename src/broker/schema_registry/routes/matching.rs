@@ -147,7 +147,8 @@ impl Wanted<'_> {
     }
 
     pub(super) fn compare(&self, state: &State, version: &Version) -> Option<Match> {
-        let (stored, new) = (&*version.content, &self.content);
+        let stored = &*version.content;
+        let new = &self.content;
         // Without references, equal JSON has equal words. That spares the parsing of most versions.
         let has_other_words = stored.references.is_empty()
             && stored.format() != Some(Format::Protobuf)
@@ -186,7 +187,8 @@ fn has_references_of(stored: &Content, new: &Content) -> bool {
                 .map_or_else(|| is_built_in(&it.name), |other| *other == it)
         })
     };
-    let (of_stored, of_new) = (&stored.references, &new.references);
+    let of_stored = &stored.references;
+    let of_new = &new.references;
     of_stored == of_new
         || of_new.is_empty()
         || (new.format() == Some(Format::Protobuf)
@@ -195,7 +197,8 @@ fn has_references_of(stored: &Content, new: &Content) -> bool {
 }
 
 fn has_annotations_of(version: &Version, new: &Content) -> bool {
-    let (stored, new) = (&version.content.annotations, &new.annotations);
+    let stored = &version.content.annotations;
+    let new = &new.annotations;
     match (new.version(), stored.version()) {
         (Some(_), Some(_)) | (None, None) => new == stored,
         (wanted, _) => {

@@ -22,7 +22,8 @@ pub(super) fn readable_through<'a>(
     versions: impl Iterator<Item = Named<'a>>,
 ) -> Option<Named<'a>> {
     let state = call.state;
-    let (mut hidden, mut visited) = (Vec::new(), HashSet::new());
+    let mut hidden = Vec::new();
+    let mut visited = HashSet::new();
     let mut found = first_readable(call, versions, &mut hidden);
     while found.is_none()
         && let Some((subject, version)) = hidden.pop()

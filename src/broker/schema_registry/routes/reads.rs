@@ -27,9 +27,10 @@ fn text_of(call: &Call<'_>, content: &Content) -> Result<String> {
     };
     // A schema that cannot be parsed here is still served, as it is.
     let Ok(schema) = stored::parse(call.state, content, &call.budget) else {
-        return match call.budget.is_spent() {
-            true => Err(Error::too_many()),
-            false => plain_text_of(call, content),
+        return if call.budget.is_spent() {
+            Err(Error::too_many())
+        } else {
+            plain_text_of(call, content)
         };
     };
     let formatted = schema
@@ -68,9 +69,10 @@ pub(super) fn describe(call: &Call<'_>, subject: Option<&str>, version: &Version
 
 /// Whether the parameters `deleted` and `deletedOnly` let something into a list.
 fn is_listed(call: &Call<'_>, is_deleted: bool) -> bool {
-    match call.flag("deletedOnly") {
-        true => is_deleted,
-        false => !is_deleted || call.flag("deleted"),
+    if call.flag("deletedOnly") {
+        is_deleted
+    } else {
+        !is_deleted || call.flag("deleted")
     }
 }
 
@@ -95,14 +97,12 @@ pub(super) fn subjects(call: &Call<'_>) -> Result<Done> {
 }
 
 pub(super) fn schemas(call: &Call<'_>) -> Result<Done> {
-    let (per_subject, rule_type) = (
-        if call.flag("latestOnly") {
-            1
-        } else {
-            usize::MAX
-        },
-        call.parameter("ruleType"),
-    );
+    let per_subject = if call.flag("latestOnly") {
+        1
+    } else {
+        usize::MAX
+    };
+    let rule_type = call.parameter("ruleType");
     let listed = with_prefix(call).flat_map(|(subject, _)| {
         let versions: Vec<_> = call
             .state
@@ -114,7 +114,8 @@ pub(super) fn schemas(call: &Call<'_>) -> Result<Done> {
     let listed = listed.filter(|it| {
         rule_type.is_none_or(|wanted| it.1.content.annotations.has_rule_of_type(wanted))
     });
-    let (mut items, mut bytes) = (Vec::new(), 0);
+    let mut items = Vec::new();
+    let mut bytes = 0;
     for (subject, version) in call.page(listed)?.take(LISTED_SCHEMAS_MAX) {
         let item = describe(call, Some(subject), version)?.to_string();
         bytes += item.len();

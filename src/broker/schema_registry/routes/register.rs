@@ -18,8 +18,10 @@ use barnabas_security::acl::Operation;
 use barnabas_security::audit::Change;
 
 pub(super) fn look_up(call: &Call<'_>, subject: &str) -> Result<Done> {
-    let (state, with_deleted) = (call.state, call.flag("deleted"));
-    let (draft, config) = (Draft::read(call)?, Config::of(call, Some(subject)));
+    let state = call.state;
+    let with_deleted = call.flag("deleted");
+    let draft = Draft::read(call)?;
+    let config = Config::of(call, Some(subject));
     reads::require_subject(call, subject, with_deleted)?;
     if !draft.has_text() {
         return Err(Error::no_equal_schema());
@@ -66,11 +68,9 @@ fn inherited(state: &State, subject: &str, draft: &Draft, config: &Config) -> An
 
 pub(super) fn register(call: &Call<'_>, subject: &str) -> Result<Done> {
     let state = call.state;
-    let (mut draft, config, mode) = (
-        Draft::read(call)?,
-        Config::of(call, Some(subject)),
-        Mode::of(state, Some(subject)),
-    );
+    let mut draft = Draft::read(call)?;
+    let config = Config::of(call, Some(subject));
+    let mode = Mode::of(state, Some(subject));
     let is_import = mode == Mode::Import;
     // Some clients send 0 for no id.
     draft.id = draft.id.filter(|it| is_import || *it != 0);
@@ -99,9 +99,10 @@ pub(super) fn register(call: &Call<'_>, subject: &str) -> Result<Done> {
         .map_or(Some(1), |it| it.number.checked_add(1));
     let next =
         next.ok_or_else(|| Error::not_permitted("The subject has the highest possible version"))?;
-    let mut annotations = match is_import {
-        true => draft.annotations.clone(),
-        false => inherited(state, subject, &draft, &config),
+    let mut annotations = if is_import {
+        draft.annotations.clone()
+    } else {
+        inherited(state, subject, &draft, &config)
     };
     let is_numbered = !is_import && (draft.version.is_some() || annotations.version().is_some());
     let unnumbered = if is_numbered {
@@ -154,7 +155,8 @@ fn existing<'a>(
         Some(-1) => state
             .latest(subject)
             .filter(|it| wanted.compare(state, it).is_some()),
-        Some(number) => (state.version(subject, number))
+        Some(number) => state
+            .version(subject, number)
             .filter(|it| !it.is_deleted && wanted.compare(state, it).is_some()),
     };
     found.filter(|it| draft.id.is_none_or(|id| id == it.id))

@@ -83,16 +83,18 @@ fn own_config(call: &Call<'_>, subject: Option<&str>) -> Option<Json> {
 }
 
 pub(super) fn config(call: &Call<'_>, subject: Option<&str>) -> Result<Done> {
-    let config = match call.flag("defaultToGlobal") {
-        true => Config::of(call, subject).0,
-        false => own_config(call, subject).ok_or_else(|| Error::no_config(name_of(subject)))?,
+    let config = if call.flag("defaultToGlobal") {
+        Config::of(call, subject).0
+    } else {
+        own_config(call, subject).ok_or_else(|| Error::no_config(name_of(subject)))?
     };
     Ok(config.into())
 }
 
 /// A field that is missing stays as it is, and one that is null is removed.
 pub(super) fn set_config(call: &Call<'_>, subject: Option<&str>) -> Result<Done> {
-    let (state, body) = (call.state, call.body()?);
+    let state = call.state;
+    let body = call.body()?;
     let mut config = state.config(subject).cloned().unwrap_or_default();
     // Some clients send back what GET has returned.
     let given_level = body.get(LEVEL).filter(|_| body.get(LEVEL_IN_PUT).is_none());
@@ -116,10 +118,8 @@ pub(super) fn set_config(call: &Call<'_>, subject: Option<&str>) -> Result<Done>
         call.authorize(Operation::AlterConfigs, Some(unqualified(target)?))?;
     }
     Mode::of(state, subject).check_writable(subject)?;
-    let (mut stored, mut response) = (
-        Json::object([("subject", subject.into())]),
-        Json::object([]),
-    );
+    let mut stored = Json::object([("subject", subject.into())]);
+    let mut response = Json::object([]);
     for (key, value) in &config {
         stored.set(key, value.clone());
         response.set(if key == LEVEL { LEVEL_IN_PUT } else { key }, value.clone());
@@ -176,15 +176,17 @@ pub(super) fn delete_config(call: &Call<'_>, subject: Option<&str>) -> Result<Do
 }
 
 pub(super) fn mode(call: &Call<'_>, subject: Option<&str>) -> Result<Done> {
-    let mode = match call.flag("defaultToGlobal") {
-        true => Mode::of(call.state, subject),
-        false => Mode::own(call.state, subject).ok_or_else(|| Error::no_mode(name_of(subject)))?,
+    let mode = if call.flag("defaultToGlobal") {
+        Mode::of(call.state, subject)
+    } else {
+        Mode::own(call.state, subject).ok_or_else(|| Error::no_mode(name_of(subject)))?
     };
     Ok(mode.to_json().into())
 }
 
 pub(super) fn set_mode(call: &Call<'_>, subject: Option<&str>) -> Result<Done> {
-    let (state, body) = (call.state, call.body()?);
+    let state = call.state;
+    let body = call.body()?;
     let key = Key::Mode(subject.map(str::to_owned));
     let change = Change::new("changed the mode of schemas", name_of(subject));
     let Some(mode) = body.get("mode") else {

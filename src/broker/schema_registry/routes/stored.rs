@@ -16,7 +16,8 @@ pub(super) fn imports<'a>(
     state: &'a State,
     references: &'a [Reference],
 ) -> Result<Vec<Import<'a>>, Invalid> {
-    let (mut imports, mut names) = (Vec::new(), HashSet::new());
+    let mut imports = Vec::new();
+    let mut names = HashSet::new();
     let mut open = vec![(None, references.iter())];
     while let Some((_, unvisited)) = open.last_mut() {
         let Some(Reference {
@@ -77,7 +78,8 @@ pub(super) fn parse(state: &State, content: &Content, budget: &Budget) -> Result
 }
 
 pub(super) fn printed_of(schema: &Schema, budget: &Budget) -> Result<Printed, Invalid> {
-    let (essence, protobuf) = (hash(&schema.essence(budget)?), schema.as_protobuf());
+    let essence = hash(&schema.essence(budget)?);
+    let protobuf = schema.as_protobuf();
     let of_serializer = protobuf
         .map(|it| it.meaning(KeptOptions::OfSerializer))
         .transpose()?;

@@ -83,10 +83,8 @@ pub(crate) fn execute(environment: Environment<'_>, request: &Request) -> Result
         return result;
     }
     let (path, query) = split(request);
-    let (call, method) = (
-        &Call::new(environment, query, &request.body),
-        request.method.as_str(),
-    );
+    let call = &Call::new(environment, query, &request.body);
+    let method = request.method.as_str();
     // Another context has other schemas under the same ids.
     call.parameters("subject")
         .try_for_each(|it| unqualified(it).map(drop))?;

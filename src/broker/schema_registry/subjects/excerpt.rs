@@ -54,8 +54,10 @@ impl Excerpt {
         let id = state.version(subject, number)?.id;
         let config = state.config(Some(subject)).map(|it| Json::from(it.clone()));
         let config = config.map(|it| Key::Config(Some(subject.to_owned())).with_value(&it));
-        let (mut records, mut bytes) = (Vec::from_iter(config), 0);
-        let (mut open, mut visited) = (vec![(subject, number)], HashSet::from([(subject, number)]));
+        let mut records = Vec::from_iter(config);
+        let mut bytes = 0;
+        let mut open = vec![(subject, number)];
+        let mut visited = HashSet::from([(subject, number)]);
         while let Some((subject, number)) = open.pop() {
             let version = state
                 .version(subject, number)
@@ -102,14 +104,16 @@ impl Excerpt {
     pub(crate) fn decode(mut bytes: Bytes) -> Option<Self> {
         let mut topic = [0; 16];
         bytes.try_copy_to_slice(&mut topic).ok()?;
-        let (end_offset, id) = (bytes.try_get_i64().ok()?, bytes.try_get_i32().ok()?);
+        let end_offset = bytes.try_get_i64().ok()?;
+        let id = bytes.try_get_i32().ok()?;
         let part = |bytes: &mut Bytes| match usize::try_from(bytes.try_get_i32().ok()?) {
             Ok(size) => (size <= bytes.len()).then(|| Some(bytes.split_to(size).to_vec())),
             Err(_) => Some(None),
         };
         let mut records = Vec::new();
         while !bytes.is_empty() {
-            let (key, value) = (part(&mut bytes)??, part(&mut bytes)?);
+            let key = part(&mut bytes)??;
+            let value = part(&mut bytes)?;
             records.push(Record { key, value });
         }
         Some(Self {
@@ -241,7 +245,8 @@ mod tests {
 
     #[test]
     fn the_schema_that_was_not_read_for_longest_makes_room() {
-        let (mut kept, room) = (KeptExcerpts::default(), 2 * schema(1, 9).size());
+        let mut kept = KeptExcerpts::default();
+        let room = 2 * schema(1, 9).size();
         for id in [1, 2, 1, 3] {
             kept.keep(schema(id, 9), room);
         }

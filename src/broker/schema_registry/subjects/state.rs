@@ -213,7 +213,8 @@ impl State {
 
     fn add_version(&mut self, subject: String, mut version: Version) -> Result<(), Oddity> {
         self.remove_version(&subject, version.number);
-        let (id, content) = (version.id, &version.content);
+        let id = version.id;
+        let content = &version.content;
         let registered = self.ids.entry(id).or_insert_with(|| {
             self.by_guid.insert((content.guid, id));
             self.by_fingerprint.insert((content.fingerprint, id));

@@ -63,11 +63,9 @@ impl<'a> Acknowledgements<'a> {
         };
         let mut previous = -1;
         let is_valid = batches.iter().all(|batch| {
-            let (first, last, types) = (
-                batch.first_offset,
-                batch.last_offset,
-                &batch.acknowledge_types,
-            );
+            let first = batch.first_offset;
+            let last = batch.last_offset;
+            let types = &batch.acknowledge_types;
             (std::mem::replace(&mut previous, last)..=last).contains(&first)
                 && (types.len() == 1 || types.len() as u64 == last.abs_diff(first) + 1)
                 && types.iter().all(is_known)
@@ -111,7 +109,8 @@ impl SharePartition {
         if checked.is_err() {
             parts.retain(|(_, kind)| *kind == AcknowledgeType::Renew);
         }
-        let (settings, mut tally) = (&self.settings, Tally::default());
+        let settings = &self.settings;
+        let mut tally = Tally::default();
         self.window.change_parts(&parts, |entry, kind| {
             tally.records[*kind as usize] += entry.len().unsigned_abs();
             let Some(lock) = &mut entry.lock else {
@@ -129,7 +128,8 @@ impl SharePartition {
                     return;
                 }
             };
-            (entry.storage, tally.needs_write) = (Storage::Queued, true);
+            entry.storage = Storage::Queued;
+            tally.needs_write = true;
         });
         checked.map(|()| tally)
     }
@@ -142,8 +142,10 @@ impl SharePartition {
         batch: &AcknowledgementBatch,
         parts: &mut Vec<Part>,
     ) -> Result<(), Refusal> {
-        let (start, end) = (self.window.start(), self.window.end());
-        let (first, last) = (batch.first_offset, batch.last_offset);
+        let start = self.window.start();
+        let end = self.window.end();
+        let first = batch.first_offset;
+        let last = batch.last_offset;
         // Below the start offset, Kafka also confirms a record that another member has finished.
         let next_lost = lost.get(lost.partition_point(|it| it.end <= first));
         if first < start && next_lost.is_some_and(|it| it.start <= last) {
@@ -205,7 +207,8 @@ impl SharePartition {
 
 /// The offsets of a batch, divided where their type changes.
 fn runs(batch: &AcknowledgementBatch) -> impl Iterator<Item = Part> {
-    let (types, mut next) = (&batch.acknowledge_types, batch.first_offset);
+    let types = &batch.acknowledge_types;
+    let mut next = batch.first_offset;
     types.chunk_by(i8::eq).map(move |run| {
         let first = next;
         next = match types.len() {

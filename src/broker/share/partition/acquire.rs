@@ -51,10 +51,12 @@ impl SharePartition {
     /// What the log must supply for up to `max_records` records.
     pub(crate) fn wanted(&self, max_records: i64) -> Option<Wanted> {
         let offset = self.next_offset()?;
-        let (mut end, mut left) = (offset, max_records);
+        let mut end = offset;
+        let mut left = max_records;
         for entry in self.acquirable() {
             let taken = entry.len().min(left);
-            (end, left) = (entry.offsets.start + taken, left - taken);
+            end = entry.offsets.start + taken;
+            left = left - taken;
             if left == 0 {
                 break;
             }
@@ -104,7 +106,8 @@ impl SharePartition {
     }
 
     fn acquirable(&self) -> impl Iterator<Item = &Entry> {
-        let (entries, bound) = (self.window.entries().iter(), self.bound());
+        let entries = self.window.entries().iter();
+        let bound = self.bound();
         entries.filter(move |it| it.is_acquirable() && it.offsets.start < bound)
     }
 
@@ -132,17 +135,19 @@ impl SharePartition {
             .into_iter()
             .chain(aborted.map(|it| it.offsets.clone()));
         let parts = missing.filter(|it| !it.is_empty()).map(|it| (it, ()));
-        (self.window).change_parts(&Vec::from_iter(parts), |entry, ()| {
-            if entry.is_acquirable() {
-                entry.move_to(State::Archived);
-            }
-        });
+        self.window
+            .change_parts(&Vec::from_iter(parts), |entry, ()| {
+                if entry.is_acquirable() {
+                    entry.move_to(State::Archived);
+                }
+            });
     }
 
     /// Extends the window by whole batches, until it has `records` new records or is full. The
     /// offsets between batches count as records; clients acknowledge them as gaps.
     fn admit(&mut self, demand: &Demand, mut records: i64, batches: &[ListedBatch]) {
-        let (limit, bound) = (self.limit(), self.bound());
+        let limit = self.limit();
+        let bound = self.bound();
         let mut end = self.window.end();
         for batch in batches {
             if batch.offsets.end <= end {
@@ -174,7 +179,8 @@ impl SharePartition {
         let deadline = now + self.settings.lock_duration;
         self.window.change_parts(parts, |entry, count| {
             let member = member.clone();
-            (entry.state, entry.count) = (State::Acquired, *count);
+            entry.state = State::Acquired;
+            entry.count = *count;
             entry.lock = Some(Lock { member, deadline });
         });
         self.lost_locks.retain(|(loser, lost)| {
@@ -235,7 +241,8 @@ impl<'a> Selection<'a> {
             if let Some((_, left)) = &mut self.suspects {
                 *left -= len;
             }
-            (self.parts).push((first..first + len, entry.count.saturating_add(1)));
+            self.parts
+                .push((first..first + len, entry.count.saturating_add(1)));
         }
     }
 

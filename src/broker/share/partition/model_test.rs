@@ -73,7 +73,8 @@ fn at(offset: i64) -> usize {
 
 impl World {
     fn new(seed: u64) -> Self {
-        let (mut story, mut rng) = (Story::new(&[]), TestRng(seed));
+        let mut story = Story::new(&[]);
+        let mut rng = TestRng(seed);
         story.set(|it| {
             it.record_locks_max = LOCKS_MAX.try_into().unwrap();
             it.delivery_count_limit = [2, 3, 5][rng.next_below(3)];
@@ -109,9 +110,10 @@ impl World {
     }
 
     fn released(&self, record: &Record) -> Stage {
-        match record.count < self.story.partition.settings().delivery_count_limit {
-            true => Stage::Available,
-            false => self.given_up(),
+        if record.count < self.story.partition.settings().delivery_count_limit {
+            Stage::Available
+        } else {
+            self.given_up()
         }
     }
 
@@ -135,7 +137,11 @@ impl World {
                 let first_missing = self.below(self.story.log_end() + 9);
                 self.write_dead_letters(first_missing);
             }
-            94..96 => (self.delayed.pop().iter()).for_each(|it| self.story.coordinator.store(it)),
+            94..96 => self
+                .delayed
+                .pop()
+                .iter()
+                .for_each(|it| self.story.coordinator.store(it)),
             96 => self.reload(),
             97 if self.story.log.len() > 1 => {
                 let compacted = self.rng.next_below(self.story.log.len() - 1);
@@ -153,20 +159,23 @@ impl World {
     fn append(&mut self) {
         let hole = [0, 0, 0, 0, 2, 30][self.rng.next_below(6)];
         let first = self.story.log_end() + hole;
-        let (end, is_aborted) = (first + 1 + self.below(BATCH_MAX), self.rng.chance_one_in(6));
+        let end = first + 1 + self.below(BATCH_MAX);
+        let is_aborted = self.rng.chance_one_in(6);
         self.story.append(first..end, is_aborted);
         self.records.resize(at(end), Record::default());
         self.history.resize(at(end), History::default());
     }
 
     fn fetch(&mut self, member: &'static str) {
-        let (max_records, is_exact) = (1 + self.below(12), self.rng.chance_one_in(2));
+        let max_records = 1 + self.below(12);
+        let is_exact = self.rng.chance_one_in(2);
         self.story.mode =
             [AcquireMode::BatchOptimized, AcquireMode::RecordLimit][usize::from(is_exact)];
         self.story.batch_size = 1 + self.below(8);
         let start = self.story.partition.window.start();
         let acquired = self.story.fetch(member, max_records);
-        let (mut next, mut total) = (start, 0);
+        let mut next = start;
+        let mut total = 0;
         for (offset, count) in acquired
             .into_iter()
             .flat_map(|(it, count)| it.map(move |it| (it, count)))
@@ -186,7 +195,8 @@ impl World {
                 offset < start + LOCKS_MAX + BATCH_MAX,
                 "{offset} is beyond the window"
             );
-            let (record, history) = (&mut self.records[at(offset)], &mut self.history[at(offset)]);
+            let record = &mut self.records[at(offset)];
+            let history = &mut self.history[at(offset)];
             assert!(
                 record.is_acquirable() && count == record.count + 1,
                 "{offset}: {record:?}"
@@ -196,10 +206,12 @@ impl World {
                 !history.is_confirmed,
                 "{offset} is delivered after its acknowledgement"
             );
-            (record.stage, record.count) = (Stage::Acquired, count);
+            record.stage = Stage::Acquired;
+            record.count = count;
             record.lock = Some((member, self.story.now + LOCK));
             history.deliveries += 1;
-            (next, total) = (offset + 1, total + 1);
+            next = offset + 1;
+            total = total + 1;
         }
         assert!(total < max_records + if is_exact { 1 } else { BATCH_MAX });
         // A fetch may archive what no member can get.
@@ -215,7 +227,9 @@ impl World {
                     !is_deliverable && record.stage != Stage::Archiving,
                     "{offset} is lost"
                 );
-                (record.stage, record.lock, record.is_queued) = (Stage::Finished, None, true);
+                record.stage = Stage::Finished;
+                record.lock = None;
+                record.is_queued = true;
             }
         }
     }
@@ -253,10 +267,8 @@ impl World {
         offsets: RangeInclusive<i64>,
         types: &[AcknowledgeType],
     ) {
-        let (start, deleted) = (
-            self.story.partition.window.start(),
-            self.story.partition.log_start,
-        );
+        let start = self.story.partition.window.start();
+        let deleted = self.story.partition.log_start;
         let is_held = |it: i64| {
             self.records
                 .get(at(it))
@@ -351,8 +363,11 @@ impl World {
         for index in 0..self.records.len() {
             let record = self.records[index];
             if record.stage == Stage::Acquired && record.lock.is_some_and(&ends) {
-                let (stage, record) = (self.released(&record), &mut self.records[index]);
-                (record.stage, record.lock, record.is_queued) = (stage, None, true);
+                let stage = self.released(&record);
+                let record = &mut self.records[index];
+                record.stage = stage;
+                record.lock = None;
+                record.is_queued = true;
             }
         }
     }
@@ -375,7 +390,8 @@ impl World {
         for offset in offsets.filter(|it| *it < first_missing) {
             let record = &mut self.records[at(offset)];
             assert!(record.stage == Stage::Archiving && !record.is_queued && !record.is_writing);
-            (record.stage, record.is_queued) = (Stage::Finished, true);
+            record.stage = Stage::Finished;
+            record.is_queued = true;
             self.history[at(offset)].has_dead_letter = true;
         }
     }

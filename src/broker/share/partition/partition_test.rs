@@ -298,7 +298,10 @@ fn aborted_batches_are_archived_without_a_delivery() {
 #[test]
 fn a_dead_record_holds_the_start_offset_until_its_dead_letter_is_written() {
     let mut story = Story::new(&[4]);
-    story.set(|it| (it.dead_letter_topic, it.delivery_count_limit) = (Some("dlq.t".into()), 2));
+    story.set(|it| {
+        it.dead_letter_topic = Some("dlq.t".into());
+        it.delivery_count_limit = 2;
+    });
     story.fetch("ann", 4);
     story
         .apply("ann", &[(0..=3, &[Reject, Reject, Release, Gap])])

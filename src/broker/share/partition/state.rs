@@ -59,7 +59,8 @@ impl SharePartition {
             if self.lost_locks.len() == LOST_LOCKS_MAX {
                 self.lost_locks.pop_front();
             }
-            (self.lost_locks).push_back((lock.member.clone(), entry.offsets.clone()));
+            self.lost_locks
+                .push_back((lock.member.clone(), entry.offsets.clone()));
             expired += entry.len().unsigned_abs();
             entry.move_to(after_release(entry.count, &self.settings));
         });
@@ -115,18 +116,20 @@ impl SharePartition {
     pub(crate) fn archive_dead(&mut self, ranges: &[DeadRange], first_missing: i64) {
         let written = ranges.iter().filter(|it| it.first_offset < first_missing);
         let parts = written.map(|it| (it.first_offset..first_missing.min(it.last_offset + 1), ()));
-        (self.window).change_parts(&Vec::from_iter(parts), |entry, ()| {
-            debug_assert!(matches!(entry.state, State::Archiving(_)));
-            entry.move_to(State::Archived);
-        });
+        self.window
+            .change_parts(&Vec::from_iter(parts), |entry, ()| {
+                debug_assert!(matches!(entry.state, State::Archiving(_)));
+                entry.move_to(State::Archived);
+            });
     }
 }
 
 /// The state of records that return from their delivery number `count`.
 pub(super) fn after_release(count: i16, settings: &ShareSettings) -> State {
-    match count < settings.delivery_count_limit {
-        true => State::Available,
-        false => given_up(Cause::DeliveryLimit, settings),
+    if count < settings.delivery_count_limit {
+        State::Available
+    } else {
+        given_up(Cause::DeliveryLimit, settings)
     }
 }
 

@@ -77,7 +77,8 @@ impl SharePartition {
         leader_epoch: LeaderEpoch,
     ) -> WriteState {
         let start_offset = self.window.first_unfinished();
-        let (mut batches, mut finished) = (Vec::new(), 0);
+        let mut batches = Vec::new();
+        let mut finished = 0;
         self.window.change_all(|entry| {
             debug_assert_ne!(entry.storage, Storage::Writing);
             let is_kept = entry.offsets.start >= start_offset;
@@ -106,7 +107,8 @@ impl SharePartition {
         self.stored_start = start_offset;
         self.window.change_all(|entry| {
             if entry.storage == Storage::Writing {
-                (entry.storage, entry.lock) = (Storage::Stored, None);
+                entry.storage = Storage::Stored;
+                entry.lock = None;
             }
         });
         self.window.advance_start();
@@ -118,7 +120,8 @@ impl SharePartition {
         self.window
             .change_all(|entry| match (entry.storage, &entry.lock) {
                 (Storage::Writing, Some(_)) => {
-                    (entry.state, entry.storage) = (State::Acquired, Storage::Stored);
+                    entry.state = State::Acquired;
+                    entry.storage = Storage::Stored;
                 }
                 (Storage::Writing, None) => entry.storage = Storage::Queued,
                 (Storage::Stored | Storage::Queued, _) => {}
@@ -134,7 +137,8 @@ fn push_batch(batches: &mut Vec<StateBatch>, entry: &Entry) {
         State::Archiving(_) => ARCHIVING,
         State::Archived => ARCHIVED,
     };
-    let (first_offset, last_offset) = (entry.offsets.start, entry.offsets.end - 1);
+    let first_offset = entry.offsets.start;
+    let last_offset = entry.offsets.end - 1;
     match batches.last_mut() {
         Some(last)
             if (

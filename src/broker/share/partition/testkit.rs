@@ -136,9 +136,13 @@ impl Story {
             batch_size: self.batch_size,
         };
         let batches = &rest[..rest.len().min(covered + 1)];
-        let acquired = (self.partition).acquire(&demand, wanted.offset, batches, self.now);
+        let acquired = self
+            .partition
+            .acquire(&demand, wanted.offset, batches, self.now);
         let ranges = acquired.iter();
-        (ranges.map(|it| (it.first_offset..=it.last_offset, it.delivery_count))).collect()
+        ranges
+            .map(|it| (it.first_offset..=it.last_offset, it.delivery_count))
+            .collect()
     }
 
     /// Applies acknowledgements without storing them.

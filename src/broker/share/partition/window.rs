@@ -82,7 +82,9 @@ impl Entry {
 
     /// Changes the state with the next write, which is repeated until it succeeds.
     pub(super) fn move_to(&mut self, state: State) {
-        (self.state, self.storage, self.lock) = (state, Storage::Queued, None);
+        self.state = state;
+        self.storage = Storage::Queued;
+        self.lock = None;
     }
 
     /// Only their offsets matter of records that are finished for good.
@@ -183,8 +185,13 @@ impl Window {
         if offsets.is_empty() {
             return 0..0;
         }
-        let first = (self.entries).partition_point(|it| it.offsets.end <= offsets.start);
-        first..(self.entries).partition_point(|it| it.offsets.start < offsets.end)
+        let first = self
+            .entries
+            .partition_point(|it| it.offsets.end <= offsets.start);
+        first
+            ..self
+                .entries
+                .partition_point(|it| it.offsets.start < offsets.end)
     }
 
     fn divide_at(&mut self, offsets: impl Iterator<Item = i64>) {
@@ -194,7 +201,8 @@ impl Window {
             while let Some(offset) = offsets.next_if(|it| *it < entry.offsets.end) {
                 if offset > entry.offsets.start {
                     let mut head = entry.clone();
-                    (head.offsets.end, entry.offsets.start) = (offset, offset);
+                    head.offsets.end = offset;
+                    entry.offsets.start = offset;
                     divided.push(head);
                 }
             }

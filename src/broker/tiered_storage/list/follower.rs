@@ -204,7 +204,8 @@ impl SegmentList {
                     "{REMOTE_LOG_METADATA_TOPIC} has lost records, and is read again"
                 );
                 *followed.state.lock() = None;
-                (reading.incomplete, reading.snapshot_offset) = (Some(ListState::default()), 0);
+                reading.incomplete = Some(ListState::default());
+                reading.snapshot_offset = 0;
                 continue;
             };
             let apply = |it: &mut ListState| it.apply_batches(&bytes).map(|n| (n, it.next_offset));
@@ -240,18 +241,21 @@ impl SegmentList {
     }
 
     async fn load_snapshot(&self, target: &Target) -> Option<ListState> {
-        let (path, topic) = (self.snapshot_path(target)?, target.topic);
+        let path = self.snapshot_path(target)?;
+        let topic = target.topic;
         let load = move || snapshot::decode(&Disk.read(&path).ok()?, topic);
         tasks::spawn_blocking(load).await.ok()?
     }
 
     /// A failure costs only time at the next start.
     async fn store_snapshot(&self, target: &Target, followed: &Followed) -> Option<()> {
-        let (path, topic) = (self.snapshot_path(target)?, target.topic);
+        let path = self.snapshot_path(target)?;
+        let topic = target.topic;
         let state = followed.with_state(ListState::clone).ok()?;
         let store = move || {
             Disk.create_dir_all(path.parent()?).ok()?;
-            (Disk.replace_without_sync(&path, &snapshot::encode(&state, topic))).ok()
+            Disk.replace_without_sync(&path, &snapshot::encode(&state, topic))
+                .ok()
         };
         tasks::spawn_blocking(store).await.ok()?
     }
@@ -264,7 +268,8 @@ impl SegmentList {
     ) -> Result<Arc<Followed>, Fault> {
         let place = self.place_of(key);
         let place = place.ok_or_else(|| Fault::List("it does not exist".to_owned()))?;
-        let (target, offset) = (self.target(place)?, self.write(place, records).await?);
+        let target = self.target(place)?;
+        let offset = self.write(place, records).await?;
         for delay in READ_BACK_DELAYS {
             if !delay.is_zero() {
                 clock::sleep(delay).await;
@@ -294,7 +299,8 @@ impl SegmentList {
         place: PartitionKey,
         offset: i64,
     ) -> Result<Vec<ListRecord>, Fault> {
-        let (target, mut records) = (self.target(place)?, Vec::new());
+        let target = self.target(place)?;
+        let mut records = Vec::new();
         let Read::Batches { bytes, .. } = self.transport.read(&target, offset, None).await? else {
             return Ok(records);
         };

@@ -133,7 +133,8 @@ pub struct PartitionSegments {
 
 impl PartitionSegments {
     pub fn all(&self) -> impl Iterator<Item = &Arc<RemoteSegment>> {
-        (self.copying.values())
+        self.copying
+            .values()
             .chain(self.finished.values())
             .chain(self.deleting.values())
     }
@@ -151,7 +152,8 @@ impl PartitionSegments {
         match update.remote_log_segment_state {
             record::COPY_FINISHED => {
                 self.finished.extend(self.copying.remove_entry(&id));
-                (self.changed_at, self.used_at) = (offset, offset);
+                self.changed_at = offset;
+                self.used_at = offset;
             }
             record::DELETE_STARTED => {
                 // No replica relies on an unfinished copy, so the condition does not protect it.

@@ -76,10 +76,8 @@ fn counts(records: &[ListRecord]) -> ([usize; 3], i64) {
 
 #[test]
 fn of_a_copy_that_finishes_and_is_given_up_the_first_record_wins() {
-    let (finish, give_up) = (
-        update(1, COPY_FINISHED, false),
-        update(1, DELETE_STARTED, true),
-    );
+    let finish = update(1, COPY_FINISHED, false);
+    let give_up = update(1, DELETE_STARTED, true);
     assert_eq!(
         counts(&[started(1), finish.clone(), give_up.clone()]),
         ([0, 1, 0], 0)
@@ -134,7 +132,8 @@ fn a_name_that_would_lead_out_of_its_folder_is_ignored() {
 fn any_records_give_a_state_that_a_snapshot_restores() {
     let topic = TopicId(Uuid::ONE);
     for seed in 0..300 {
-        let (mut rng, mut state) = (TestRng(seed), ListState::default());
+        let mut rng = TestRng(seed);
+        let mut state = ListState::default();
         for offset in 0..40 {
             let number = u8::try_from(rng.next_below(5)).unwrap();
             let mut value = match rng.next_below(12) {

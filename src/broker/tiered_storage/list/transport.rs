@@ -97,7 +97,8 @@ impl Transport {
         if partition.is_high_watermark_behind() {
             return Err(target.fault("its new leader waits for the followers"));
         }
-        let (log, high_watermark) = (partition.reader(), partition.high_watermark());
+        let log = partition.reader();
+        let high_watermark = partition.high_watermark();
         let has_other_epoch = |epoch| log.epoch_at(offset - 1) != Some(LeaderEpoch(epoch));
         if offset > log.log_end_offset() || last_epoch.is_some_and(has_other_epoch) {
             return Ok(Read::Truncated);

@@ -48,10 +48,13 @@ impl Adapter {
     /// The version of an object that has this content.
     async fn version_with(&self, path: &Path, content: &[u8]) -> Result<UpdateVersion, StoreError> {
         let found = self.inner.get(path).await.map_err(reduce)?;
-        let (e_tag, version) = (found.meta.e_tag.clone(), found.meta.version.clone());
+        let e_tag = found.meta.e_tag.clone();
+        let version = found.meta.version.clone();
         let is_same = found.meta.size == content.len() as u64
             && found.bytes().await.map_err(reduce)? == content;
-        (is_same.then_some(UpdateVersion { e_tag, version })).ok_or(StoreError::Changed)
+        is_same
+            .then_some(UpdateVersion { e_tag, version })
+            .ok_or(StoreError::Changed)
     }
 
     /// A server that ignores or refuses `If-Match` gets only the comparison before the write.
@@ -64,7 +67,8 @@ impl Adapter {
         let path = path(key)?;
         let version = self.version_with(&path, &former).await?;
         if version.e_tag.is_some() {
-            let (payload, mode) = (content.clone().into(), PutMode::Update(version));
+            let payload = content.clone().into();
+            let mode = PutMode::Update(version);
             match self.inner.put_opts(&path, payload, mode.into()).await {
                 Ok(_) => return Ok(()),
                 // Some servers answer every condition as if it had failed.
@@ -147,7 +151,12 @@ impl Store for Adapter {
     }
 
     fn get<'a>(&'a self, key: &'a str, range: Range<u64>) -> StoreResult<'a, Bytes> {
-        Box::pin(async move { (self.inner.get_range(&path(key)?, range).await).map_err(reduce) })
+        Box::pin(async move {
+            self.inner
+                .get_range(&path(key)?, range)
+                .await
+                .map_err(reduce)
+        })
     }
 
     fn head<'a>(&'a self, key: &'a str) -> StoreResult<'a, (u64, Tag)> {

@@ -110,7 +110,8 @@ fn key_pair(
         text.map(|it| it.trim().to_owned())
             .filter(|it| !it.is_empty())
     };
-    let ([key_id, secret_key], token) = (pair.map(trim), trim(token));
+    let [key_id, secret_key] = pair.map(trim);
+    let token = trim(token);
     // These two are sent in headers.
     let mut sent = key_id.iter().chain(&token).flat_map(|it| it.chars());
     if !sent.all(|c| c.is_ascii_graphic()) {
@@ -160,7 +161,8 @@ impl CredentialProvider for KeyFile {
             is_old
         };
         if is_old {
-            let (path, profile) = (self.path.clone(), self.profile.clone());
+            let path = self.path.clone();
+            let profile = self.profile.clone();
             match tasks::spawn_blocking(move || read_keys(&path, &profile)).await {
                 Ok(Ok(keys)) => self.last_read.lock().1 = Arc::new(keys),
                 Ok(Err(why)) => warn!("the former keys of the bucket stay in use: {why}"),
@@ -185,7 +187,8 @@ fn read_keys(path: &str, profile: &str) -> Result<AwsCredential, String> {
 /// Lines before the first heading belong to the profile `default`.
 fn parse_keys(bytes: &[u8], profile: &str) -> Result<Option<AwsCredential>, String> {
     let text = encoding::decode(bytes).text;
-    let (mut section, mut values) = ("default", Vec::new());
+    let mut section = "default";
+    let mut values = Vec::new();
     for line in text.split(['\n', '\r']).map(str::trim) {
         if let Some((name, _)) = line.strip_prefix('[').and_then(|it| it.split_once(']')) {
             section = name.trim().trim_start_matches("profile ").trim();

@@ -74,7 +74,8 @@ fn code_in(text: &str) -> Option<&str> {
 }
 
 fn describe(text: &str, innermost: &str) -> String {
-    let (status, code) = (status_in(text), code_in(text));
+    let status = status_in(text);
+    let code = code_in(text);
     if status.is_none() && code.is_none() && !text.contains("error response: ") {
         if innermost.contains("InvalidContentType") {
             return "the server does not speak TLS: its endpoint may need http://".to_owned();
@@ -144,7 +145,8 @@ mod tests {
         };
         let connections = Connections::new(false).unwrap();
         let (response, ()) = tokio::join!(connections.call(request), refuse);
-        let (store, source) = ("S3", Box::new(response.unwrap_err()));
+        let store = "S3";
+        let source = Box::new(response.unwrap_err());
         let cause = reduce(object_store::Error::Generic { store, source }).to_string();
         assert!(cause.ends_with("may need http://"), "{cause}");
     }

@@ -92,7 +92,9 @@ impl HttpService for Connections {
             Some(pace) => paced_body(body, pace.clone()),
             None => body.into(),
         };
-        let request = (self.0.request(head.method, head.uri.to_string()))
+        let request = self
+            .0
+            .request(head.method, head.uri.to_string())
             .headers(head.headers)
             .body(body);
         let response = within(limit + sending_time, request.send()).await?;
@@ -110,7 +112,8 @@ impl HttpService for Connections {
 fn paced_body(body: Bytes, pace: Pace) -> reqwest::Body {
     let pieces = stream::iter((0..body.len()).step_by(PACED_PIECE_BYTES)).then(move |start| {
         let piece = body.slice(start..body.len().min(start + PACED_PIECE_BYTES));
-        (pace.wait_after(start as u64)).map(|()| io::Result::Ok(Frame::data(piece)))
+        pace.wait_after(start as u64)
+            .map(|()| io::Result::Ok(Frame::data(piece)))
     });
     reqwest::Body::wrap(StreamBody::new(pieces))
 }

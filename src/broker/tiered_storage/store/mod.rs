@@ -76,10 +76,12 @@ pub fn check(location: &StoreLocation, config: &BrokerConfig) -> Result<(), Stri
         return open(location, config).map(drop);
     };
     let path = Path::new(path);
-    let checked = match path.parent().is_none_or(|it| Disk.exists(it)) {
-        true if Disk.exists(path) => return open(location, config).map(drop),
-        true => check_outside_logs(path, config),
-        false => Err("its parent directory does not exist".to_owned()),
+    let checked = if path.parent().is_some_and(|it| !Disk.exists(it)) {
+        Err("its parent directory does not exist".to_owned())
+    } else if Disk.exists(path) {
+        return open(location, config).map(drop);
+    } else {
+        check_outside_logs(path, config)
     };
     checked.map_err(|why| format!("{URL_OPTION}={location} cannot be used: {why}"))
 }

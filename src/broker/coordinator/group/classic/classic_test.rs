@@ -581,7 +581,8 @@ fn leaving_fails_waiting_join_and_sync_requests() {
     let waiting = it.joins(&members[0]);
     it.leaves(&members[0], None).unwrap();
     assert_eq!(it.join_error(waiting), Some(UnknownMemberId));
-    let (leader, follower) = (&members[1], &members[2]);
+    let leader = &members[1];
+    let follower = &members[2];
     let first = it.joins(leader);
     assert_eq!(it.joins_at_once(follower).generation, 2);
     assert_eq!(it.join_result(first).unwrap().generation, 2);

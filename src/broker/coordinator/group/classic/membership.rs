@@ -169,9 +169,10 @@ impl GroupMachine {
             let is_cause = has_changed || group.state != ClassicGroupState::PreparingRebalance;
             update_joining_member(group, ctx, &id, request_id, req.clone());
             if is_cause {
-                let reason = match has_changed {
-                    true => Reason::SubscriptionChanged,
-                    false => Reason::LeaderRejoined,
+                let reason = if has_changed {
+                    Reason::SubscriptionChanged
+                } else {
+                    Reason::LeaderRejoined
                 };
                 self.log_join(ctx, &req.group, &id, reason, req.reason.as_ref());
             }

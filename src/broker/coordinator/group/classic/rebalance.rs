@@ -63,19 +63,19 @@ impl GroupMachine {
             | ClassicGroupState::Stable => Vec::new(),
         };
         group.transition_to(ClassicGroupState::PreparingRebalance, ctx.now.wall_ms);
-        let ms = match is_initial {
-            true => {
-                let most = match delay.restarts_on_join {
-                    true => INITIAL_DELAY_MAX_MS,
-                    false => group.rebalance_timeout_ms(),
-                };
-                group.initial_rebalance = Some(InitialRebalance {
-                    has_more: false,
-                    remaining_ms: most.saturating_sub(delay.step_ms).max(0),
-                });
-                delay.step_ms
-            }
-            false => group.rebalance_timeout_ms(),
+        let ms = if is_initial {
+            let most = if delay.restarts_on_join {
+                INITIAL_DELAY_MAX_MS
+            } else {
+                group.rebalance_timeout_ms()
+            };
+            group.initial_rebalance = Some(InitialRebalance {
+                has_more: false,
+                remaining_ms: most.saturating_sub(delay.step_ms).max(0),
+            });
+            delay.step_ms
+        } else {
+            group.rebalance_timeout_ms()
         };
         self.timers.cancel(&Deadline::Sync(id.clone()));
         self.schedule(ctx, Deadline::Join(id.clone()), ms);
@@ -88,15 +88,16 @@ impl GroupMachine {
     fn initial_rebalance_delay(&self) -> InitialRebalanceDelay {
         let config = self.config();
         let given = &config.given;
-        match given.contains_key("group.initial.rebalance.delay.ms") {
-            true => InitialRebalanceDelay {
+        if given.contains_key("group.initial.rebalance.delay.ms") {
+            InitialRebalanceDelay {
                 step_ms: config.group_initial_rebalance_delay_ms,
                 restarts_on_join: false,
-            },
-            false => InitialRebalanceDelay {
+            }
+        } else {
+            InitialRebalanceDelay {
                 step_ms: INITIAL_QUIET_MS,
                 restarts_on_join: true,
-            },
+            }
         }
     }
 
@@ -430,9 +431,10 @@ fn fail_waiting_syncs(
 }
 
 pub(super) fn join_result(group: &ClassicGroup, member: &Arc<str>) -> JoinResult {
-    let members = match group.is_leader(member) {
-        true => group.joined_members(),
-        false => Vec::new(),
+    let members = if group.is_leader(member) {
+        group.joined_members()
+    } else {
+        Vec::new()
     };
     JoinResult {
         error: ErrorCode::None,

@@ -42,10 +42,8 @@ impl GroupConfig {
         let resource = Resource::new(ResourceType::Group, group);
         let none = OptionValues::new();
         let own = image.configs.options_of(&resource).map_or(&none, |it| it);
-        let (assignors, release) = (
-            config.group_consumer_assignors.iter(),
-            image.features.release(),
-        );
+        let assignors = config.group_consumer_assignors.iter();
+        let release = image.features.release();
         Self {
             release,
             session_timeout_ms: CONSUMER_SESSION_TIMEOUT.value(own, config),

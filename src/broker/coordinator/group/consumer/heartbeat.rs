@@ -174,9 +174,10 @@ pub(super) fn heartbeat(
         interval_ms: inputs.config.interval_ms,
         assignment: needs_assignment.then(|| reconciled.assigned.clone()),
     };
-    let migrated_members = match draft.is_new {
-        true => draft.group.members.values().cloned().collect(),
-        false => Vec::new(),
+    let migrated_members = if draft.is_new {
+        draft.group.members.values().cloned().collect()
+    } else {
+        Vec::new()
     };
     Ok(HeartbeatOutcome {
         records: draft.records,
@@ -350,7 +351,8 @@ pub(super) fn update_subscription(
     }
     // A new group must leave epoch 0.
     let mut bumps = draft.group.epoch == 0;
-    let (before, after) = (member.subscribed_regex(), updated.subscribed_regex());
+    let before = member.subscribed_regex();
+    let after = updated.subscribed_regex();
     let mut unused = None;
     if before != after {
         unused = before.filter(|pattern| draft.group.regex_subscriber_count(pattern) == 1);
@@ -487,9 +489,10 @@ fn assign(draft: &mut GroupDraft<'_>, inputs: &DecisionInputs<'_>) {
             draft.write(draft.group.target_record(&member.id, &target));
         }
     }
-    let at_ms = match inputs.config.may_delay_assignments() {
-        true => inputs.now.wall_ms,
-        false => NEVER_ASSIGNED,
+    let at_ms = if inputs.config.may_delay_assignments() {
+        inputs.now.wall_ms
+    } else {
+        NEVER_ASSIGNED
     };
     draft.write(draft.group.target_epoch_record(draft.group.epoch, at_ms));
 }

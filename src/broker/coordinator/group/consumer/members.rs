@@ -96,9 +96,10 @@ impl GroupMachine {
 
     /// The id of a member of a consumer group; a new one if the request has none.
     pub(super) fn member_id(&self, requested: &Arc<str>) -> Arc<str> {
-        match requested.is_empty() {
-            true => Arc::from((self.settings.uuid)().to_string()),
-            false => requested.clone(),
+        if requested.is_empty() {
+            Arc::from((self.settings.uuid)().to_string())
+        } else {
+            requested.clone()
         }
     }
 
@@ -203,10 +204,12 @@ impl GroupMachine {
             away.assignment_epochs = Arc::default();
             ctx.write(away.assignment_record(&req.group));
             let revocation = Deadline::Revocation(req.group.clone(), member.id.clone());
-            let (group, member) = (req.group.clone(), member.id.clone());
+            let group = req.group.clone();
+            let member = member.id.clone();
             self.once_appended(ctx, move |machine, _| {
                 machine.timers.cancel(&revocation);
-                let (group, member) = (&*group, &*member);
+                let group = &*group;
+                let member = &*member;
                 info!(
                     group,
                     member, "a static member has left and keeps its assignment"

@@ -124,7 +124,9 @@ impl GroupMachine {
         let unresolved = unresolved.map(|it| UnresolvedPatterns::new(it, &req.visible_topics));
         ctx.write_all(records);
         self.log_member_update(ctx, &req.group, &id, req.reason.as_ref());
-        let (group, member, session_ms) = (req.group.clone(), id.clone(), req.session_timeout_ms);
+        let group = req.group.clone();
+        let member = id.clone();
+        let session_ms = req.session_timeout_ms;
         let rebalance_ms = reconciled.rebalance_timeout_ms;
         self.once_appended(ctx, move |machine, ctx| {
             machine.update_refresh_state(ctx, &group, &view, unresolved);
@@ -297,9 +299,10 @@ impl GroupMachine {
         };
         let member = member.ok_or(ErrorCode::UnknownMemberId)?;
         // Admin clients send the instance id without a member id.
-        match leaving.member == member.id || leaving.member.is_empty() {
-            true => Ok(member.id.clone()),
-            false => Err(ErrorCode::FencedInstanceId),
+        if leaving.member == member.id || leaving.member.is_empty() {
+            Ok(member.id.clone())
+        } else {
+            Err(ErrorCode::FencedInstanceId)
         }
     }
 

@@ -104,9 +104,10 @@ impl Simulation {
         let owned = client.consumed.iter();
         let owned = owned.map(|(topic, partitions)| (*topic, partitions.iter().copied().collect()));
         let sends_all = client.epoch == 0 || client.missed_response;
-        let mut request = match sends_all {
-            true => join_request(id, &client.topics),
-            false => heartbeat_request(id, client.epoch),
+        let mut request = if sends_all {
+            join_request(id, &client.topics)
+        } else {
+            heartbeat_request(id, client.epoch)
         };
         request.epoch = client.epoch;
         request.instance = client.instance.as_deref().map(arc);

@@ -162,9 +162,10 @@ where
             kept.entry(*topic).or_default().extend(free);
         }
     }
-    next.state = match waits {
-        true => MemberState::UnreleasedPartitions,
-        false => MemberState::Stable,
+    next.state = if waits {
+        MemberState::UnreleasedPartitions
+    } else {
+        MemberState::Stable
     };
     next.advance_epoch(target.epoch);
     next.assigned = kept;
@@ -177,14 +178,13 @@ fn with_assignment_epochs(mut next: Member, before: &Member) -> Member {
     let mut epochs = Vec::new();
     for (topic, partitions) in &next.assigned {
         let had = before.assigned.get(topic);
-        epochs.extend(
-            partitions
-                .iter()
-                .map(|it| match had.is_some_and(|had| had.contains(it)) {
-                    true => ((*topic, *it), before.assignment_epoch(*topic, *it)),
-                    false => ((*topic, *it), next.epoch),
-                }),
-        );
+        epochs.extend(partitions.iter().map(|it| {
+            if had.is_some_and(|had| had.contains(it)) {
+                ((*topic, *it), before.assignment_epoch(*topic, *it))
+            } else {
+                ((*topic, *it), next.epoch)
+            }
+        }));
     }
     for (topic, partitions) in &next.pending_revocation {
         let epoch = |it: &i32| ((*topic, *it), before.assignment_epoch(*topic, *it));

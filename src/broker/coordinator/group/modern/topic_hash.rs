@@ -19,9 +19,10 @@ pub(crate) fn topics_hash<'a>(
     let topics = names.filter_map(|name| image.topics.topic_by_name(name));
     let hashes = topics.flat_map(|topic| topic_hash(topic, image).to_le_bytes());
     let all: Vec<u8> = hashes.collect();
-    match all.is_empty() {
-        true => 0,
-        false => XxHash3_64::oneshot(&all).cast_signed(),
+    if all.is_empty() {
+        0
+    } else {
+        XxHash3_64::oneshot(&all).cast_signed()
     }
 }
 

@@ -78,7 +78,8 @@ fn distribute(
         return;
     }
     let sharers = subscribers.len().div_ceil(partitions.len());
-    let (places, count) = (sharers * partitions.len(), subscribers.len());
+    let places = sharers * partitions.len();
+    let count = subscribers.len();
     let mut free: BTreeMap<_, _> = partitions.iter().map(|it| (*it, sharers)).collect();
     let mut topics: Vec<_> = free.keys().map(|(topic, _)| *topic).collect();
     topics.dedup();
@@ -100,7 +101,8 @@ fn distribute(
         let mut room = quota(rank);
         share.retain(|partition| match free.get_mut(partition) {
             Some(left @ 1..) if room > 0 => {
-                (*left, room) = (*left - 1, room - 1);
+                *left = *left - 1;
+                room = room - 1;
                 true
             }
             Some(_) | None => false,

@@ -29,7 +29,8 @@ fn size(assignment: &Assignment) -> usize {
 
 #[test]
 fn every_member_and_every_partition_is_used_and_a_stable_group_moves_nothing() {
-    let (mut rng, mut targets) = (TestRng(0x932), Vec::new());
+    let mut rng = TestRng(0x932);
+    let mut targets = Vec::new();
     for _ in 0..500 {
         let all = partitions(&[("t", 1 + rng.next_below(9)), ("u", rng.next_below(5))]);
         let count = 1 + rng.next_below(30);
@@ -49,7 +50,8 @@ fn every_member_and_every_partition_is_used_and_a_stable_group_moves_nothing() {
         assert_eq!(sharers.len(), size(&all));
         assert!(sharers.values().all(|it| *it <= count.div_ceil(size(&all))));
         let sizes = targets.iter().map(size);
-        let (least, most) = (sizes.clone().min().unwrap(), sizes.max().unwrap());
+        let least = sizes.clone().min().unwrap();
+        let most = sizes.max().unwrap();
         assert!(least >= 1 && most <= least + 1, "{targets:?}");
         for (before, after) in targets.iter().zip(again(&targets)) {
             assert!(before.iter().all(|(id, it)| it.is_subset(&after[id])));

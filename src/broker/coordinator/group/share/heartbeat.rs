@@ -80,7 +80,8 @@ pub(super) fn heartbeat(
     inputs: &DecisionInputs<'_>,
 ) -> Result<HeartbeatOutcome, Refusal> {
     let is_resubscribed = update_member(&mut draft, req, inputs.size_max)?;
-    let (mut new_states, mut missing) = (Vec::new(), Assignment::new());
+    let mut new_states = Vec::new();
+    let mut missing = Assignment::new();
     if draft.group.activity.settled_version != Some(inputs.view.version) {
         missing = uninitialized(&draft.group, &inputs.view.image);
         new_states = update_group(&mut draft, is_resubscribed, &missing, inputs);
@@ -165,10 +166,14 @@ fn update_group(
     missing: &Assignment,
     inputs: &DecisionInputs<'_>,
 ) -> Vec<InitializeState> {
-    let (group, image) = (&*draft.group, &*inputs.view.image);
+    let group = &*draft.group;
+    let image = &*inputs.view.image;
     let initializes = !missing.is_empty()
         && group.activity.change.is_none()
-        && (group.activity.retry_at).is_none_or(|at| at <= inputs.now.instant);
+        && group
+            .activity
+            .retry_at
+            .is_none_or(|at| at <= inputs.now.instant);
     // The request of an earlier attempt may still arrive, also from an earlier coordinator. With a
     // higher epoch in the state it is fenced, and cannot erase what members have consumed by then.
     let mut topics = missing.keys();
@@ -181,9 +186,10 @@ fn update_group(
     {
         draft.write(draft.group.next_epoch_record(hash));
     }
-    match initializes {
-        true => begin_initializing(draft, missing, image),
-        false => Vec::new(),
+    if initializes {
+        begin_initializing(draft, missing, image)
+    } else {
+        Vec::new()
     }
 }
 
@@ -199,9 +205,10 @@ fn begin_initializing(
         .filter_map(|id| image.topics.topic_by_id(*id))
     {
         // All records of an added partition were written while the group consumed its topic.
-        let start_offset = match stored.initialized.contains_key(&topic.id) {
-            true => 0,
-            false => NO_START_OFFSET,
+        let start_offset = if stored.initialized.contains_key(&topic.id) {
+            0
+        } else {
+            NO_START_OFFSET
         };
         let partitions = missing[&topic.id].iter().copied();
         stored.begin_initializing((topic.id, &topic.name), partitions.clone());
@@ -268,7 +275,8 @@ fn may_assign(group: &ShareGroup, inputs: &DecisionInputs<'_>) -> bool {
 }
 
 fn assign_targets(draft: &mut GroupDraft<'_>, inputs: &DecisionInputs<'_>) {
-    let (group, image) = (&*draft.group, &*inputs.view.image);
+    let group = &*draft.group;
+    let image = &*inputs.view.image;
     let mut subscriptions = BTreeMap::new();
     let members = group.members.values().map(|member| {
         let topics = subscriptions.entry(&member.topics);
@@ -331,7 +339,8 @@ fn reconcile(
     }
     let mut next = member.clone();
     if member.epoch != group.target_epoch {
-        (next.previous_epoch, next.epoch) = (member.epoch, group.target_epoch);
+        next.previous_epoch = member.epoch;
+        next.epoch = group.target_epoch;
         next.assigned = Assignment::clone(&group.target(&member.id));
     }
     let subscribed: BTreeSet<_> = topic_ids(&member.topics, image).collect();

@@ -41,9 +41,10 @@ impl GroupMachine {
     /// The share group with this id, or an error for the client.
     pub(super) fn find_share_group(&self, id: &str) -> Result<&ShareGroup, Refusal> {
         self.share(id).ok_or_else(|| {
-            let words = match self.groups.contains_key(id) {
-                true => format!("Group {id} is not a share group."),
-                false => format!("Group {id} not found."),
+            let words = if self.groups.contains_key(id) {
+                format!("Group {id} is not a share group.")
+            } else {
+                format!("Group {id} not found.")
             };
             Refusal::new(ErrorCode::GroupIdNotFound, words)
         })
@@ -103,7 +104,8 @@ impl GroupMachine {
         if !ctx.outcome.records.is_empty() {
             self.log_causes_once_appended(ctx, &req.group, Vec::from_iter(cause));
         }
-        let (id, member) = (req.group.clone(), req.member.clone());
+        let id = req.group.clone();
+        let member = req.member.clone();
         let waiting = step.result.is_none().then_some(request_id);
         let settled_version = step.is_settled.then_some(view.version);
         self.once_appended(ctx, move |machine, ctx| {

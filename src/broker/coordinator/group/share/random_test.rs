@@ -55,9 +55,10 @@ impl Simulation {
             13 => {
                 is_administered = true;
                 self.leave_all();
-                match self.rng.chance_one_in(2) {
-                    true => self.story.group.sends(new_offsets("t", &[(1, 5)])),
-                    false => self.story.group.sends(DeleteShareGroup { group: arc("g") }),
+                if self.rng.chance_one_in(2) {
+                    self.story.group.sends(new_offsets("t", &[(1, 5)]))
+                } else {
+                    self.story.group.sends(DeleteShareGroup { group: arc("g") })
                 };
             }
             _ => self.finish_change(true),
@@ -137,7 +138,8 @@ impl Simulation {
         let group = self.story.description().unwrap();
         assert!(group.is_assigned, "{group:?}");
         let image = self.story.group.metadata.lock().image.clone();
-        let (mut subscribed, mut assigned) = (BTreeSet::new(), BTreeSet::new());
+        let mut subscribed = BTreeSet::new();
+        let mut assigned = BTreeSet::new();
         for member in &group.members {
             let topics = member.topics.iter();
             let topics = topics.filter_map(|name| image.topics.topic_by_name(name));

@@ -43,9 +43,10 @@ impl GroupMachine {
     ) -> Option<Result<PartitionFailures, Refusal>> {
         let new = ShareGroup::new(req.group.clone());
         let exists = self.groups.contains_key(&req.group);
-        let group = match exists {
-            true => self.idle_share_group(&req.group),
-            false => Ok(&new),
+        let group = if exists {
+            self.idle_share_group(&req.group)
+        } else {
+            Ok(&new)
         };
         let group = match group {
             Ok(group) if !req.topics.is_empty() => group,
@@ -54,7 +55,8 @@ impl GroupMachine {
         // Kafka keeps the epoch. A leader that has loaded an earlier reset is then not fenced.
         let state_epoch = group.epoch.saturating_add(exists.into());
         ctx.write(group.epoch_record(state_epoch, group.metadata_hash));
-        let (mut stored, mut states) = (StoredPartitions::clone(&group.partitions), Vec::new());
+        let mut stored = StoredPartitions::clone(&group.partitions);
+        let mut states = Vec::new();
         for (topic, (name, offsets)) in &req.topics {
             stored.begin_initializing((*topic, name), offsets.keys().copied());
             states.extend(offsets.iter().map(|(index, offset)| InitializeState {
@@ -134,7 +136,8 @@ impl GroupMachine {
             return;
         };
         let image = (self.settings.view)().image;
-        let (mut stored, mut keys) = (StoredPartitions::clone(&group.partitions), Vec::new());
+        let mut stored = StoredPartitions::clone(&group.partitions);
+        let mut keys = Vec::new();
         for topic in topics {
             let mut partitions = stored.begin_deleting(topic);
             // The mark of an earlier attempt has no partitions.
@@ -154,7 +157,8 @@ impl GroupMachine {
         let Some(group) = self.share_mut(id) else {
             return;
         };
-        let (activity, initialized) = (&mut group.activity, &group.partitions.initialized);
+        let activity = &mut group.activity;
+        let initialized = &group.partitions.initialized;
         let is_busy = activity.change.is_some() && !initialized.is_empty();
         if is_busy || activity.check_at > Some(ctx.now.instant) {
             return;

@@ -220,9 +220,10 @@ impl ClassicGroup {
             Some(protocol) => member.metadata(protocol),
             None => Bytes::new(),
         };
-        match self.uses_consumer_protocol() && subscription::subscribed_topics(&metadata).is_err() {
-            true => Bytes::new(),
-            false => metadata,
+        if self.uses_consumer_protocol() && subscription::subscribed_topics(&metadata).is_err() {
+            Bytes::new()
+        } else {
+            metadata
         }
     }
 
@@ -333,9 +334,10 @@ impl ClassicGroup {
                 Some(_) => {}
             }
         }
-        match self.members.contains_key(id) {
-            true => Ok(()),
-            false => Err(ErrorCode::UnknownMemberId),
+        if self.members.contains_key(id) {
+            Ok(())
+        } else {
+            Err(ErrorCode::UnknownMemberId)
         }
     }
 

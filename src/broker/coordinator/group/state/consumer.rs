@@ -208,7 +208,8 @@ impl Member {
         let mut read = |topics: &[OwnedTopicPartitions]| {
             let mut assignment = Assignment::new();
             for topic in topics.iter().filter(|it| !it.partitions.is_empty()) {
-                let (id, partitions) = (topic.topic_id, topic.partitions.iter());
+                let id = topic.topic_id;
+                let partitions = topic.partitions.iter();
                 assignment.entry(id).or_default().extend(partitions.clone());
                 let stored = topic.assignment_epochs.as_ref();
                 let stored = stored.filter(|it| it.len() == topic.partitions.len());

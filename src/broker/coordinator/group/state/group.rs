@@ -254,10 +254,12 @@ fn check_epoch(group: &ConsumerGroup, member: &str, epoch: i32) -> Result<(), Er
         .members
         .get(member)
         .ok_or(ErrorCode::UnknownMemberId)?;
-    match member.epoch == epoch {
-        true => Ok(()),
-        false if member.is_classic() => Err(ErrorCode::IllegalGeneration),
-        false => Err(ErrorCode::StaleMemberEpoch),
+    if member.epoch == epoch {
+        Ok(())
+    } else if member.is_classic() {
+        Err(ErrorCode::IllegalGeneration)
+    } else {
+        Err(ErrorCode::StaleMemberEpoch)
     }
 }
 

@@ -147,7 +147,8 @@ impl Offsets {
         for (group, topics) in open {
             for (topic, partitions) in topics {
                 for (partition, pending) in partitions {
-                    if (self.get(&group, &topic, partition))
+                    if self
+                        .get(&group, &topic, partition)
                         .is_none_or(|it| it.order < pending.order)
                     {
                         let key = OffsetCommitKey {
@@ -275,8 +276,9 @@ fn insert_offset(
     bytes: &mut usize,
 ) {
     *bytes += stored.bytes();
-    let known =
-        (map.get_mut(&key.group)).and_then(|it| it.get_mut(&key.topic)?.get_mut(&key.partition));
+    let known = map
+        .get_mut(&key.group)
+        .and_then(|it| it.get_mut(&key.topic)?.get_mut(&key.partition));
     if let Some(known) = known {
         *bytes -= std::mem::replace(&mut **known, stored).bytes();
         return;

@@ -106,9 +106,10 @@ impl ShareGroup {
 
     /// The group state in client responses, which does not show rebalances.
     pub(crate) fn state(&self) -> &'static str {
-        match self.members.is_empty() {
-            true => "Empty",
-            false => "Stable",
+        if self.members.is_empty() {
+            "Empty"
+        } else {
+            "Stable"
         }
     }
 

@@ -79,7 +79,8 @@ impl StreamsGroup {
 
     /// The group state in client responses.
     pub(crate) fn state(&self) -> &'static str {
-        let (target_epoch, mut members) = (self.target.assignment_epoch, self.members.values());
+        let target_epoch = self.target.assignment_epoch;
+        let mut members = self.members.values();
         let topology_epoch = self.topology.as_ref().map(|it| it.epoch);
         if self.members.is_empty() {
             "Empty"

@@ -47,7 +47,8 @@ impl StoredTopology {
     pub(crate) fn new(topology: &Topology) -> Self {
         let mut subtopologies = topology.subtopologies.clone();
         sort_like_java(&mut subtopologies, |it| &it.subtopology_id);
-        let (mut required_topics, mut readers) = (BTreeSet::new(), BTreeMap::new());
+        let mut required_topics = BTreeSet::new();
+        let mut readers = BTreeMap::new();
         for subtopology in &subtopologies {
             for topic in subtopology.input_topics() {
                 readers.insert(topic.clone(), subtopology.subtopology_id.clone());

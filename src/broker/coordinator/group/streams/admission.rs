@@ -32,7 +32,8 @@ pub(super) fn admit(
     if req.member_epoch != 0 {
         let member = find_sender(group, req)?;
         check_epoch(&member.current, req.member_epoch, owned)?;
-        let (member, replaced) = (Some(member.clone()), None);
+        let member = Some(member.clone());
+        let replaced = None;
         return Ok(Admitted { member, replaced });
     }
     if let Some(instance) = &req.instance_id
@@ -51,7 +52,8 @@ pub(super) fn admit(
         let replaced = Some(holder.id.clone());
         return Ok(Admitted { member, replaced });
     }
-    let (member, replaced) = (group.members.get(&req.member_id).cloned(), None);
+    let member = group.members.get(&req.member_id).cloned();
+    let replaced = None;
     if member.is_none() && group.members.len() >= size_max {
         return Err(group_is_full("streams", size_max));
     }
@@ -63,7 +65,8 @@ pub(super) fn find_sender<'a>(
     group: &'a StreamsGroup,
     req: &StreamsGroupHeartbeatRequest,
 ) -> Result<&'a Arc<StreamsMember>, Refusal> {
-    let (id, member) = (&req.member_id, group.members.get(&req.member_id));
+    let id = &req.member_id;
+    let member = group.members.get(&req.member_id);
     let Some(instance) = &req.instance_id else {
         return member.ok_or_else(|| unknown_member(&group.id, id));
     };
@@ -123,7 +126,8 @@ fn replace(draft: &mut GroupDraft<'_>, old: &StreamsMember, id: &Arc<str>) -> Re
         let words = format!("Member id {id} belongs to another member of the group.");
         return Err(Refusal::new(ErrorCode::InvalidRequest, words));
     }
-    let (group, target) = (draft.group.id.clone(), draft.group.target_of(&old.id));
+    let group = draft.group.id.clone();
+    let target = draft.group.target_of(&old.id);
     let current = CurrentAssignment {
         epoch: 0,
         previous_epoch: 0,

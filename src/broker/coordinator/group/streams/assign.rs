@@ -53,9 +53,10 @@ pub(super) fn assign(
             }
         }
         for ((member, is_active), partitions) in partitions {
-            match is_active {
-                true => assigned[member].active.add(id, partitions),
-                false => assigned[member].standby.add(id, partitions),
+            if is_active {
+                assigned[member].active.add(id, partitions)
+            } else {
+                assigned[member].standby.add(id, partitions)
             }
         }
     }
@@ -86,7 +87,8 @@ fn list_tasks(
     members: &[MemberSpec<'_>],
     subtopologies: &BTreeMap<Arc<str>, ConfiguredSubtopology>,
 ) -> Vec<Task> {
-    let (mut tasks, mut ranges) = (Vec::new(), BTreeMap::new());
+    let mut tasks = Vec::new();
+    let mut ranges = BTreeMap::new();
     for (id, subtopology) in subtopologies {
         let first = tasks.len();
         tasks.extend((0..subtopology.tasks).map(|partition| Task {
@@ -199,12 +201,14 @@ impl Loads {
             let threads = by_process.entry(spec.process).or_default();
             threads.insert((0, member));
         }
-        let (mut process_of, mut processes) = (vec![0; members.len()], Vec::new());
+        let mut process_of = vec![0; members.len()];
+        let mut processes = Vec::new();
         for threads in by_process.into_values() {
             for (_, member) in &threads {
                 process_of[*member] = processes.len();
             }
-            let (tasks, members) = (0, threads.len());
+            let tasks = 0;
+            let members = threads.len();
             processes.push((Load { tasks, members }, threads));
         }
         let quota = |tasks| Quota {
@@ -222,7 +226,8 @@ impl Loads {
     }
 
     fn add(&mut self, task: &mut Task, member: usize) {
-        let (process, count) = (self.process_of[member], self.counts[member] + 1);
+        let process = self.process_of[member];
+        let count = self.counts[member] + 1;
         let (load, threads) = &mut self.processes[process];
         self.by_load.remove(&(*load, process));
         load.tasks += 1;

@@ -106,14 +106,15 @@ fn check_subtopology(subtopology: &Subtopology) -> Result<(), String> {
         indexes.all(|index| index.is_ok_and(|it| it < length))
     };
     let repartitioned = subtopology.repartition_source_topics.len();
-    match subtopology.copartition_groups.iter().all(|group| {
+    if subtopology.copartition_groups.iter().all(|group| {
         are_within(&group.source_topics, subtopology.source_topics.len())
             && are_within(&group.repartition_source_topics, repartitioned)
     }) {
-        true => Ok(()),
-        false => Err(format!(
+        Ok(())
+    } else {
+        Err(format!(
             "A copartition group of subtopology {id} refers to a topic that it does not have."
-        )),
+        ))
     }
 }
 

@@ -76,10 +76,8 @@ fn describe_topology(group: &StreamsGroup, view: &MetadataView) -> Option<Descri
 }
 
 fn describe_member(group: &StreamsGroup, member: &StreamsMember) -> DescribedMember {
-    let (metadata, reported) = (
-        &member.metadata,
-        group.transient.task_offsets.get(&member.id),
-    );
+    let metadata = &member.metadata;
+    let reported = group.transient.task_offsets.get(&member.id);
     let reported = reported.cloned().unwrap_or_default();
     DescribedMember {
         member_id: member.id.clone(),

@@ -71,7 +71,8 @@ pub(super) fn heartbeat(
     request: &StreamsHeartbeat,
     inputs: &DecisionInputs<'_>,
 ) -> Result<HeartbeatOutcome, Refusal> {
-    let (req, settings) = (&*request.message, inputs.settings);
+    let req = &*request.message;
+    let settings = inputs.settings;
     let owned = owned_tasks(req);
     let admitted = admission::admit(&mut draft, req, owned.as_ref(), settings.size_max)?;
     let before = admitted.member.as_deref();
@@ -115,7 +116,10 @@ pub(super) fn heartbeat(
     let endpoint = member.metadata.endpoint.as_ref();
     let moves_partitions = endpoint != before.and_then(|it| it.metadata.endpoint.as_ref())
         || (has_new_tasks && endpoint.is_some());
-    let endpoint_epoch = (group.transient.endpoint_epoch).wrapping_add(moves_partitions.into());
+    let endpoint_epoch = group
+        .transient
+        .endpoint_epoch
+        .wrapping_add(moves_partitions.into());
 
     let mut response = StreamsGroupHeartbeatResponse {
         member_id: member.id.clone(),
@@ -176,7 +180,8 @@ fn update_member(
     before: Option<&StreamsMember>,
     request: &StreamsHeartbeat,
 ) -> Option<Reason> {
-    let (req, none) = (&*request.message, MemberMetadata::default());
+    let req = &*request.message;
+    let none = MemberMetadata::default();
     let old = before.map_or(&none, |it| &it.metadata);
     let new = MemberMetadata {
         instance: req.instance_id.as_ref().or(old.instance.as_ref()).cloned(),
@@ -186,7 +191,10 @@ fn update_member(
             -1 => old.rebalance_timeout_ms,
             ms => ms,
         },
-        topology_epoch: (req.topology.as_ref()).map_or(old.topology_epoch, |it| it.epoch),
+        topology_epoch: req
+            .topology
+            .as_ref()
+            .map_or(old.topology_epoch, |it| it.epoch),
         process: req.process_id.as_ref().unwrap_or(&old.process).clone(),
         endpoint: match req.member_epoch {
             0 => req.user_endpoint.clone(),
@@ -196,7 +204,10 @@ fn update_member(
                 .or(old.endpoint.as_ref())
                 .cloned(),
         },
-        tags: (req.client_tags.as_deref()).map_or_else(|| old.tags.clone(), to_map),
+        tags: req
+            .client_tags
+            .as_deref()
+            .map_or_else(|| old.tags.clone(), to_map),
     };
     if before.is_some() && new == *old {
         return None;
@@ -257,7 +268,8 @@ fn check_owned_tasks(
 ) -> Result<(), Refusal> {
     let lists = [&req.active_tasks, &req.standby_tasks, &req.warmup_tasks];
     for owned in lists.into_iter().flatten().flatten() {
-        let (id, mut partitions) = (&owned.subtopology_id, owned.partitions.iter());
+        let id = &owned.subtopology_id;
+        let mut partitions = owned.partitions.iter();
         let words = match topology.subtopologies.get(id).map(|it| it.tasks) {
             None => format!("Subtopology {id} does not exist in the topology."),
             Some(tasks) => match partitions.find(|it| !(0..tasks).contains(*it)) {
@@ -280,7 +292,8 @@ fn update_epoch(
     (metadata_hash, validated_topology_epoch): (i64, i32),
     settings: &StreamsSettings,
 ) -> Option<Reason> {
-    let (old, configs) = (&draft.group.metadata, settings.assignment_configs());
+    let old = &draft.group.metadata;
+    let configs = settings.assignment_configs();
     let has_other_topics = old.metadata_hash != metadata_hash
         || old.validated_topology_epoch != validated_topology_epoch;
     let stored_configs = old.last_assignment_configs.as_deref().unwrap_or_default();
@@ -324,16 +337,17 @@ fn reported_offsets(
     let known = known.cloned().unwrap_or_default();
     Some(TaskOffsets {
         offsets: req.task_offsets.as_deref().map_or(known.offsets, by_task),
-        end_offsets: (req.task_end_offsets.as_deref()).map_or(known.end_offsets, by_task),
+        end_offsets: req
+            .task_end_offsets
+            .as_deref()
+            .map_or(known.end_offsets, by_task),
     })
 }
 
 /// Why no target assignment may be computed now. A time in the future comes from another clock.
 fn delay_of_assignment(group: &StreamsGroup, inputs: &DecisionInputs<'_>) -> Option<Status> {
-    let (at_ms, interval_ms) = (
-        group.target.assignment_timestamp,
-        i64::from(inputs.settings.assignment_interval_ms),
-    );
+    let at_ms = group.target.assignment_timestamp;
+    let interval_ms = i64::from(inputs.settings.assignment_interval_ms);
     let option = if inputs.is_initial_delay {
         "initial rebalance delay"
     } else if group.metadata.epoch > group.target.assignment_epoch

@@ -44,9 +44,10 @@ impl GroupMachine {
     /// The streams group with this id, or an error for the client.
     pub(super) fn find_streams_group(&self, id: &str) -> Result<&StreamsGroup, Refusal> {
         self.streams(id).ok_or_else(|| {
-            let words = match self.groups.contains_key(id) {
-                true => format!("Group {id} is not a streams group."),
-                false => format!("Group {id} not found."),
+            let words = if self.groups.contains_key(id) {
+                format!("Group {id} is not a streams group.")
+            } else {
+                format!("Group {id} not found.")
             };
             Refusal::new(ErrorCode::GroupIdNotFound, words)
         })
@@ -90,7 +91,8 @@ impl GroupMachine {
             self.log_causes_once_appended(ctx, &req.group_id, Vec::from_iter(cause));
         }
         let classic = self.classic(&req.group_id).cloned();
-        let (changes, is_new_epoch) = (step.changes, step.reason.is_some());
+        let changes = step.changes;
+        let is_new_epoch = step.reason.is_some();
         self.once_appended(ctx, move |machine, ctx| {
             if let Some(classic) = classic {
                 machine.cancel_classic_rebalance(ctx, classic);
@@ -111,7 +113,8 @@ impl GroupMachine {
         &self,
         req: &StreamsGroupHeartbeatRequest,
     ) -> Result<GroupDraft<'_>, Refusal> {
-        let (id, joins) = (&req.group_id, req.member_epoch == 0);
+        let id = &req.group_id;
+        let joins = req.member_epoch == 0;
         let create = |records| Ok(GroupDraft::of_new(StreamsGroup::new(id.clone()), records));
         match self.groups.get(id) {
             None if joins => create(Vec::new()),
@@ -132,7 +135,8 @@ impl GroupMachine {
         changes: TransientChanges,
         settings: &StreamsSettings,
     ) {
-        let (id, member) = (&req.group_id, &req.member_id);
+        let id = &req.group_id;
+        let member = &req.member_id;
         if let Some(replaced) = &changes.replaced {
             self.cancel_streams_deadlines(id, replaced);
         }
@@ -146,7 +150,8 @@ impl GroupMachine {
         if let Some(obstacle) = obstacle
             && before.is_none_or(|it| it.topology.obstacle.as_ref() != Some(obstacle))
         {
-            let (group, reason) = (&**id, &*obstacle.status_detail);
+            let group = &**id;
+            let reason = &*obstacle.status_detail;
             info!(group, reason, "a streams group waits for its topics");
         }
         transient.configured = Some(changes.configured);
@@ -154,7 +159,10 @@ impl GroupMachine {
         if let Some(offsets) = changes.task_offsets {
             transient.task_offsets.insert(member.clone(), offsets);
         }
-        let timeout_ms = (group.members.get(member)).map(|it| it.metadata.rebalance_timeout_ms);
+        let timeout_ms = group
+            .members
+            .get(member)
+            .map(|it| it.metadata.rebalance_timeout_ms);
         let revocation = Deadline::StreamsRevocation(id.clone(), member.clone());
         match changes.new_state.zip(timeout_ms) {
             Some((MemberState::UnrevokedTasks, ms)) => self.schedule(ctx, revocation, ms),
@@ -173,7 +181,8 @@ impl GroupMachine {
             && group.transient.shutdown_requester.is_none()
         {
             group.transient.shutdown_requester = Some(req.member_id.clone());
-            let (group, member) = (&*req.group_id, &*req.member_id);
+            let group = &*req.group_id;
+            let member = &*req.member_id;
             info!(group, member, "a member asks its application to shut down");
         }
     }
@@ -201,7 +210,8 @@ impl GroupMachine {
             self.once_appended(ctx, move |machine, _| {
                 let revocation = Deadline::StreamsRevocation(id.clone(), member.id.clone());
                 machine.timers.cancel(&revocation);
-                let (group, member) = (&*id, &*member.id);
+                let group = &*id;
+                let member = &*member.id;
                 info!(
                     group,
                     member, "a static member has left and keeps its assignment"
@@ -248,7 +258,8 @@ impl GroupMachine {
         ctx.write_all(draft.records);
         let cause = self.cause(id, member, reason);
         self.log_causes_once_appended(ctx, id, vec![cause]);
-        let (id, member) = (id.clone(), member.clone());
+        let id = id.clone();
+        let member = member.clone();
         self.once_appended(ctx, move |machine, _| {
             machine.cancel_streams_deadlines(&id, &member);
             if is_empty {
@@ -282,7 +293,8 @@ impl GroupMachine {
 
     /// Starts the timeouts of all loaded members.
     pub(in crate::group) fn finish_loading_streams_groups(&mut self, ctx: &EventContext) {
-        let (image, mut deadlines) = ((self.settings.view)().image, Vec::new());
+        let image = (self.settings.view)().image;
+        let mut deadlines = Vec::new();
         for (id, group) in &self.groups {
             let Group::Streams(group) = group else {
                 continue;

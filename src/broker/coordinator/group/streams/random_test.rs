@@ -29,7 +29,8 @@ fn beat(group: &mut GroupScenario, number: usize, member: &mut Member, loses_res
         Ok(response) => {
             member.epoch = response.member_epoch;
             if let Some((active, standby)) = response.active_tasks.zip(response.standby_tasks) {
-                (member.active, member.standby) = (partitions(&active), partitions(&standby));
+                member.active = partitions(&active);
+                member.standby = partitions(&standby);
             }
         }
     }
@@ -39,7 +40,8 @@ fn beat(group: &mut GroupScenario, number: usize, member: &mut Member, loses_res
 fn no_task_runs_twice_and_every_task_finds_its_members() {
     for seed in 0..40 {
         println!("seed {seed}");
-        let (mut random, mut members) = (TestRng(seed), BTreeMap::<usize, Member>::new());
+        let mut random = TestRng(seed);
+        let mut members = BTreeMap::<usize, Member>::new();
         let mut group = streams_group(&[("group.streams.num.standby.replicas", "1")]);
         group.grow_topic("t", TASKS);
         group.grow_topic("log", TASKS);
@@ -53,7 +55,8 @@ fn no_task_runs_twice_and_every_task_finds_its_members() {
                 let member = members.entry(number).or_default();
                 beat(&mut group, number, member, random.chance_one_in(6));
             }
-            let (mut active, mut copies) = (BTreeSet::new(), BTreeSet::new());
+            let mut active = BTreeSet::new();
+            let mut copies = BTreeSet::new();
             for (number, it) in &members {
                 assert!(it.active.iter().all(|task| active.insert(*task)));
                 let mut all = it.active.iter().chain(&it.standby);

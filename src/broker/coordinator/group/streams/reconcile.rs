@@ -50,7 +50,10 @@ pub(super) fn reconcile(
         ..Tasks::default()
     };
     let demoted = Tasks {
-        standby: (lost.active.union(&lost.warmup)).intersection(&released.standby),
+        standby: lost
+            .active
+            .union(&lost.warmup)
+            .intersection(&released.standby),
         ..Tasks::default()
     };
     let mut revoking = lost.difference(&promoted);
@@ -60,12 +63,15 @@ pub(super) fn reconcile(
         ..CurrentAssignment::default()
     };
     if !revoking.is_empty() && may_own(owned, &revoking, &demoted) {
-        (next.epoch, next.state) = (epoch_while_revoking, MemberState::UnrevokedTasks);
-        (next.assigned, next.revoking) = (kept.union(&promoted).union(&demoted), revoking);
+        next.epoch = epoch_while_revoking;
+        next.state = MemberState::UnrevokedTasks;
+        next.assigned = kept.union(&promoted).union(&demoted);
+        next.revoking = revoking;
     } else {
         promoted.standby.remove_all(&released.active);
         promoted.warmup.remove_all(&released.active);
-        (next.epoch, next.assigned) = (target.epoch, kept.union(&promoted).union(&released));
+        next.epoch = target.epoch;
+        next.assigned = kept.union(&promoted).union(&released);
         if released != wanted {
             next.state = MemberState::UnreleasedTasks;
         }

@@ -232,7 +232,8 @@ fn only_empty_groups_change_between_classic_and_streams_and_keep_their_offsets()
 #[test]
 fn a_topology_that_kafka_could_not_load_is_refused() {
     let mut group = streams_group(&[]);
-    let (mut twice, mut negative) = (join("a"), join("a"));
+    let mut twice = join("a");
+    let mut negative = join("a");
     twice
         .topology
         .as_mut()

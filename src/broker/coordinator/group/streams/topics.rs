@@ -256,12 +256,13 @@ fn check_size(configured: &ConfiguredTopology, counts: &Counts<'_>) -> Result<()
     let inputs = configured.subtopologies.values();
     let inputs = inputs.flat_map(|it| &it.input_topics);
     let partitions: i64 = inputs.map(|it| i64::from(counts.of(it))).sum();
-    match partitions <= INPUT_PARTITIONS_MAX {
-        true => Ok(()),
-        false => Err(Failure::Invalid(format!(
+    if partitions <= INPUT_PARTITIONS_MAX {
+        Ok(())
+    } else {
+        Err(Failure::Invalid(format!(
             "The subtopologies read {partitions} partitions, but at most {INPUT_PARTITIONS_MAX} are \
              supported."
-        ))),
+        )))
     }
 }
 

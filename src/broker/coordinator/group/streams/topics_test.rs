@@ -52,7 +52,8 @@ fn outcome(mut subtopologies: Vec<Subtopology>) -> String {
 
 #[test]
 fn repartition_topics_follow_their_writers_and_joins() {
-    let (last, middle) = (part(&[], &[("s", 0)], &[]), part(&[], &[("r", 0)], &["s"]));
+    let last = part(&[], &[("s", 0)], &[]);
+    let middle = part(&[], &[("r", 0)], &["s"]);
     assert_eq!(
         outcome(vec![last, middle, part(&["t", "u"], &[], &["r"])]),
         "r=600 s=600"

@@ -67,7 +67,8 @@ impl<'a> Builder<'a> {
     fn sorted(&self, topics: impl Iterator<Item = TopicId>) -> Vec<TopicId> {
         let mut sorted: Vec<TopicId> = topics.collect();
         sorted.sort_by(|left, right| {
-            let (left, right) = (&self.topics[left], &self.topics[right]);
+            let left = &self.topics[left];
+            let right = &self.topics[right];
             // Compares the numbers of partitions per subscriber by cross-multiplication.
             let by_share = (right.owners.len() * left.subscribers.len())
                 .cmp(&(left.owners.len() * right.subscribers.len()));
@@ -234,7 +235,8 @@ impl RankedMembers {
     }
 
     fn load_difference(&self, sizes: &[usize]) -> usize {
-        let (least, most) = (self.members[0], self.members[self.members.len() - 1]);
+        let least = self.members[0];
+        let most = self.members[self.members.len() - 1];
         sizes[most] - sizes[least]
     }
 
