@@ -81,7 +81,8 @@ impl NodeContext {
         let Some(authorizer) = self.node.authorizer.clone() else {
             return TopicFilter::default();
         };
-        let (session, image) = (self.session.clone(), self.metadata.image.clone());
+        let session = self.session.clone();
+        let image = self.metadata.image.clone();
         TopicFilter::new(move |topic| {
             let action = action(&session, Operation::Describe, Resource::Topic(topic));
             authorizer.decide(Some(&image.acls), action).is_ok()
@@ -141,7 +142,8 @@ impl NodeContext {
         operation: Operation,
         groups: &[GroupId],
     ) -> (Vec<GroupId>, Vec<(GroupId, ErrorCode)>) {
-        let (mut allowed, mut refused) = (Vec::with_capacity(groups.len()), Vec::new());
+        let mut allowed = Vec::with_capacity(groups.len());
+        let mut refused = Vec::new();
         for group in groups {
             match self.authorize(operation, Resource::Group(group)) {
                 Ok(()) => allowed.push(group.clone()),
@@ -160,18 +162,20 @@ impl NodeContext {
 
     /// Like [`Self::authorized_operations`], if the client requested them.
     pub(crate) fn operations_if(&self, requested: bool, resource: Resource<'_>) -> i32 {
-        match requested {
-            true => self.authorized_operations(resource),
-            false => OPERATIONS_OMITTED,
+        if requested {
+            self.authorized_operations(resource)
+        } else {
+            OPERATIONS_OMITTED
         }
     }
 
     /// The operations that the client may execute on the cluster, if it requested them. They are
     /// themselves visible only to clients that may describe the cluster.
     pub(crate) fn cluster_operations_if(&self, requested: bool) -> i32 {
-        match requested && !self.may(Operation::Describe, Resource::Cluster) {
-            true => 0,
-            false => self.operations_if(requested, Resource::Cluster),
+        if requested && !self.may(Operation::Describe, Resource::Cluster) {
+            0
+        } else {
+            self.operations_if(requested, Resource::Cluster)
         }
     }
 

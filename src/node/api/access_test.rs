@@ -237,7 +237,8 @@ impl TestBroker {
             (&route.connector, route.channel()),
             Arc::new(move || image.clone()),
         );
-        let (connector, image) = (route.connector.clone(), metadata.borrow().image.clone());
+        let connector = route.connector.clone();
+        let image = metadata.borrow().image.clone();
         let image = Arc::new(move || image.clone());
         let lost_tails = LostTails::new(
             NODE_ID,
@@ -373,9 +374,10 @@ impl TestBroker {
     /// Sends the request of a case, and returns the response as text.
     async fn respond_to(&self, case: &Case) -> String {
         let api = find_api(APIS, case.key).unwrap();
-        let dispatcher = match api.handlers.broker.is_none() || case.is_for_controller {
-            true => &self.controller,
-            false => &self.dispatcher,
+        let dispatcher = if api.handlers.broker.is_none() || case.is_for_controller {
+            &self.controller
+        } else {
+            &self.dispatcher
         };
         let response = self.call_on(dispatcher, (case.frame)()).await;
         (case.format_response)(response.expect("a response"), api.max)
@@ -604,7 +606,8 @@ async fn refusals_equal_those_of_kafka() {
     let cases: Vec<Case> = cases().into_iter().collect();
     for line in KAFKA_REFUSALS.lines() {
         let fields: Vec<&str> = line.split(' ').collect();
-        let (key, version): (i16, i16) = (fields[0].parse().unwrap(), fields[1].parse().unwrap());
+        let key: i16 = fields[0].parse().unwrap();
+        let version: i16 = fields[1].parse().unwrap();
         let frame = |hex: &str| Bytes::from(decode_hex(hex));
         let case = cases.iter().find(|case| case.key == key).unwrap();
         let response = broker.call(frame(fields[2])).await.expect("a response");
@@ -811,7 +814,8 @@ async fn throttled_clients_learn_their_throttle_time() {
     let broker = broker_with_exceeded_quota(&[]).await;
     for case in cases() {
         let api = find_api(APIS, case.key).unwrap();
-        let (name, latest) = (api.name(), api.max);
+        let name = api.name();
+        let latest = api.max;
         // The rate must not have left the window, however long the previous request took.
         pause_after(&broker, request_frame(&MetadataRequest::default(), 12)).await;
         let response = broker.call((case.frame)()).await.expect("a response");

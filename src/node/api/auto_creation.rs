@@ -54,21 +54,18 @@ async fn create_and_wait(ctx: &RequestContext, names: &[&str]) -> Option<()> {
         .with_topics(topics.collect())
         .with_timeout_ms(TIMEOUT_MS.into());
     // A client needs no permission for the creation of its coordinator's topic.
-    let mut results = match names.iter().all(|name| ctx.image().is_own_topic(name)) {
-        true => {
-            ctx.broker
-                .controller
-                .call(&request, TIMEOUT)
-                .await
-                .ok()?
-                .topics
-        }
-        false => {
-            ctx.forward(&request, CreateTopicsRequest::VERSIONS.max)
-                .await
-                .ok()?
-                .topics
-        }
+    let mut results = if names.iter().all(|name| ctx.image().is_own_topic(name)) {
+        ctx.broker
+            .controller
+            .call(&request, TIMEOUT)
+            .await
+            .ok()?
+            .topics
+    } else {
+        ctx.forward(&request, CreateTopicsRequest::VERSIONS.max)
+            .await
+            .ok()?
+            .topics
     };
     let created = results.iter().filter(|result| result.error_code == 0);
     let change = |name| Change::new("caused the automatic creation of a topic", name);
@@ -80,7 +77,8 @@ async fn create_and_wait(ctx: &RequestContext, names: &[&str]) -> Option<()> {
     results.retain(|result| match ErrorCode::check(result.error_code) {
         Ok(()) | Err(ErrorCode::TopicAlreadyExists) => ctx.image().is_own_topic(&result.name),
         Err(code) => {
-            let (topic, reason) = (result.name.as_str(), result.error_message.as_deref());
+            let topic = result.name.as_str();
+            let reason = result.error_message.as_deref();
             ctx.broker.creation_failures.log(topic, code, reason);
             false
         }
@@ -133,7 +131,8 @@ pub fn share_state_creator(node: Arc<NodeServices>, controller: ControllerChanne
     Box::new(move || {
         let parts = parts.clone();
         Box::pin(async move {
-            let ((node, controller, failures), topic) = (&*parts, names::SHARE_GROUP_STATE_TOPIC);
+            let (node, controller, failures) = &*parts;
+            let topic = names::SHARE_GROUP_STATE_TOPIC;
             if let Err(refusal) = create_internal_topic(node, controller, topic).await {
                 failures.log(topic, refusal.code, refusal.message.as_deref());
             }
@@ -200,9 +199,10 @@ fn new_topic(
         Owner::by_name(name).is_some() && reduced_option(config, is_single, name).is_some();
     let reduce_min_isr = |option: &str, min_isr: i32, factor: i16| {
         let has_one_replica = is_single && (is_reduced || factor == 1);
-        match has_one_replica && !config.given.contains_key(option) {
-            true => 1,
-            false => min_isr,
+        if has_one_replica && !config.given.contains_key(option) {
+            1
+        } else {
+            min_isr
         }
     };
     let (num_partitions, replication_factor, configs) = match name {
@@ -272,11 +272,12 @@ fn new_topic(
         _ => {
             // With -1 the default of the controller applies (KIP-1211). It can differ from the
             // broker's, so a cluster keeps the broker's until its level is raised.
-            let own_or_default = |option: &str, value: i32| match release < Release::V4_3
-                || config.given.contains_key(option)
-            {
-                true => value,
-                false => -1,
+            let own_or_default = |option: &str, value: i32| {
+                if release < Release::V4_3 || config.given.contains_key(option) {
+                    value
+                } else {
+                    -1
+                }
             };
             let partitions = own_or_default("num.partitions", config.num_partitions);
             let factor = config.default_replication_factor;

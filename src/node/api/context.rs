@@ -192,12 +192,11 @@ impl NodeContext {
         &self,
         work: impl FnOnce(&Self) -> T + Send + 'static,
     ) -> Result<T, ErrorCode> {
-        let (ctx, thread) = (
-            self.clone(),
-            self.node.budgets.threads.clone().acquire_owned().await,
-        );
+        let ctx = self.clone();
+        let thread = self.node.budgets.threads.clone().acquire_owned().await;
         let done = tasks::spawn_blocking(move || {
-            let (_thread, began) = (thread, clock::now());
+            let _thread = thread;
+            let began = clock::now();
             let output = work(&ctx);
             if let Some(throttle) = &ctx.throttle {
                 throttle.count(clock::now() - began);
@@ -271,9 +270,10 @@ impl NodeContext {
         let replaced = advertised.and_then(|it| it.of_node(node.id, &self.session));
         let (host, port) = replaced.unwrap_or_else(|| {
             // A console finds a broker by its registered address.
-            let host = match self.session.has_connection() {
-                true => self.client_visible_host(node.id, &self.session.listener, node.host),
-                false => node.host.to_owned(),
+            let host = if self.session.has_connection() {
+                self.client_visible_host(node.id, &self.session.listener, node.host)
+            } else {
+                node.host.to_owned()
             };
             (host, node.port)
         });
@@ -290,9 +290,10 @@ impl NodeContext {
     /// host, the host depends on where the client comes from.
     pub(crate) fn client_visible_host(&self, node: NodeId, listener: &str, host: &str) -> String {
         let mut without_host = self.node.listeners_without_host.iter();
-        match node == self.node.node_id && without_host.any(|name| name == listener) {
-            true => reachability::host_for(&self.session),
-            false => host.to_owned(),
+        if node == self.node.node_id && without_host.any(|name| name == listener) {
+            reachability::host_for(&self.session)
+        } else {
+            host.to_owned()
         }
     }
 

@@ -148,7 +148,8 @@ impl ActiveController {
     where
         A: Request<Controller, Response = Result<T, Refusal>>,
     {
-        let (requester, request) = (ctx.requester(), Box::new(request.into_event()));
+        let requester = ctx.requester();
+        let request = Box::new(request.into_event());
         let response = self.send(Audited { requester, request }).await;
         // The refusals of the request itself are within the response.
         if response

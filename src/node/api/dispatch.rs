@@ -64,9 +64,10 @@ pub(crate) fn call_controlled_broker(
             let endpoints = &ctx.node.options.startup_config().endpoints;
             let is_exempt = *ctx.session.listener == *endpoints.inter_broker
                 || api.is_between_nodes(ctx.session.kind, ctx.version);
-            match is_exempt {
-                true => handler(ctx, call),
-                false => interceptor.intercept(ctx, call, handler),
+            if is_exempt {
+                handler(ctx, call)
+            } else {
+                interceptor.intercept(ctx, call, handler)
             }
         },
     )
@@ -113,7 +114,8 @@ pub(crate) fn call_broker_without_connection(
     frame: Bytes,
 ) -> ReplyFuture {
     let RequestContext { broker, common } = outer;
-    let (node, origin) = ((common.node, common.metadata), RequestOrigin::Connection);
+    let node = (common.node, common.metadata);
+    let origin = RequestOrigin::Connection;
     let select = |api: &Api| api.handlers.broker;
     match accept_request(apis, node, &common.session, &origin, frame, select) {
         Ok((handler, common, call, demand)) => admit(demand, common, move |common| {
@@ -242,7 +244,8 @@ fn accept_request<'a, H>(
         let cause = format!("a frame of {len} bytes is too short for a request header");
         return close(cause, None);
     };
-    let (version, correlation_id) = (prefix.api_version, prefix.correlation_id);
+    let version = prefix.api_version;
+    let correlation_id = prefix.correlation_id;
     let served = |api| Some((api, select(api)?));
     let Some((api, handler)) = find_api(apis, prefix.api_key).and_then(served) else {
         let client_id = header::strip_request_header(&mut frame, false).unwrap_or_default();
@@ -250,7 +253,8 @@ fn accept_request<'a, H>(
         let cause = format!("the API key {key} is not supported on this listener");
         return close(cause, client_id);
     };
-    let (name, size) = (api.name(), frame.len());
+    let name = api.name();
+    let size = frame.len();
     let client_id = header::strip_request_header(&mut frame, (api.is_flexible)(version));
     if !(api.min..=api.max).contains(&version) {
         if api.key == API_VERSIONS_KEY {
@@ -338,12 +342,12 @@ fn demand(
     let is_of_node = (is_of_follower || api.is_between_nodes(ctx.session.kind, ctx.version))
         && ctx.may_quietly(Operation::ClusterAction, Resource::Cluster);
     let budgets = &ctx.node.budgets;
-    let holder = match is_of_node {
-        true => Holder::NODES,
-        false if estimate.bytes > budgets.limits.one_request => {
-            return Err(BadRequest::TooCostly);
-        }
-        false => budgets.memory.holder_of(&ctx.session),
+    let holder = if is_of_node {
+        Holder::NODES
+    } else if estimate.bytes > budgets.limits.one_request {
+        return Err(BadRequest::TooCostly);
+    } else {
+        budgets.memory.holder_of(&ctx.session)
     };
     Ok(Demand {
         holder,
@@ -355,7 +359,8 @@ fn demand(
 /// may act as a node.
 fn client_throttle(ctx: &NodeContext, api: &Api) -> Option<Arc<ClientThrottle>> {
     let limits = ctx.image().quotas.of_clients()?;
-    let (session, client_id) = (&ctx.session, ctx.client_id.as_deref().unwrap_or_default());
+    let session = &ctx.session;
+    let client_id = ctx.client_id.as_deref().unwrap_or_default();
     // Before a login, all clients have one name, and strangers must not use up its quota.
     if api.key == API_VERSIONS_KEY && ctx.awaits_login() {
         return None;

@@ -87,9 +87,10 @@ fn decode_principal(mut bytes: Bytes) -> Option<Principal> {
     let data = DefaultPrincipalData::decode(&mut bytes, version).ok();
     let data = data.filter(|it| it._type.len().max(it.name.len()) <= STRING_BYTES_MAX)?;
     let principal = Principal::new(data._type.to_string(), data.name.to_string());
-    Some(match data.token_authenticated {
-        true => principal.authenticated_by_token(),
-        false => principal,
+    Some(if data.token_authenticated {
+        principal.authenticated_by_token()
+    } else {
+        principal
     })
 }
 

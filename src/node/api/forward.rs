@@ -132,11 +132,10 @@ impl NodeContext {
         };
         let response = response.ok_or_else(|| {
             let size = envelope.compute_size(0).unwrap_or(0) + HEADER_BYTES;
-            match size > self.node.budgets.limits.one_frame {
-                true => {
-                    invalid_request("The request is too large to be forwarded to the controller.")
-                }
-                false => ErrorCode::RequestTimedOut.into(),
+            if size > self.node.budgets.limits.one_frame {
+                invalid_request("The request is too large to be forwarded to the controller.")
+            } else {
+                ErrorCode::RequestTimedOut.into()
             }
         })?;
         if response.error_code == ErrorCode::ClusterAuthorizationFailed.code() {
@@ -155,7 +154,8 @@ impl NodeContext {
     }
 
     fn not_forwarded(&self, cause: &dyn std::fmt::Display) -> Refusal {
-        let (listener, peer) = (&self.session.listener, self.session.peer);
+        let listener = &self.session.listener;
+        let peer = self.session.peer;
         warn!(%listener, %peer, %cause, "a request cannot be forwarded to the controller");
         ErrorCode::UnknownServerError.into()
     }

@@ -138,7 +138,8 @@ impl<'a, T: WithList> Listing<'a, T> {
 
     async fn end_piece(&mut self) {
         let mut piece = T::default();
-        (*piece.list(), self.entry_bytes) = (std::mem::take(&mut self.entries), 0);
+        *piece.list() = std::mem::take(&mut self.entries);
+        self.entry_bytes = 0;
         self.pieces.count += piece.list().len();
         if self.pieces.failure.is_none() {
             self.pieces.failure = self.encode(piece).await.err();
@@ -156,14 +157,18 @@ impl<'a, T: WithList> Listing<'a, T> {
         }
         self.reserve(0).await?;
         let mut out = BytesMut::with_capacity(size);
-        (piece.list().iter()).try_for_each(|it| it.encode(&mut out, version))?;
+        piece
+            .list()
+            .iter()
+            .try_for_each(|it| it.encode(&mut out, version))?;
         piece.visit_errors(&mut |it| self.pieces.errors.push(it));
         self.pieces.encoded.push(out.freeze());
         Ok(())
     }
 
     async fn reserve(&mut self, further_bytes: usize) -> anyhow::Result<()> {
-        let (ctx, total) = (self.ctx, self.total_with(further_bytes));
+        let ctx = self.ctx;
+        let total = self.total_with(further_bytes);
         let reserved = reserve(ctx, self.reservation(), total, Purpose::Listing).await;
         // A node that stops has no memory for it.
         reserved
@@ -178,7 +183,8 @@ impl<'a, T: WithList> Listing<'a, T> {
 
     fn reservation(&mut self) -> &mut Reservation {
         let account = &self.ctx.node.budgets.memory;
-        (self.pieces.reservation)
+        self.pieces
+            .reservation
             .get_or_insert_with(|| account.reservation(account.holder_of(&self.ctx.session)))
     }
 }
@@ -206,7 +212,8 @@ impl<T: WithList> EncodeResponse for InPieces<T> {
         let is_flexible = T::header_version(version) >= 1;
         let tail =
             frame.split_off(frame.len() - T::bytes_after_list(version) - usize::from(is_flexible));
-        let (mut head, count) = (BytesMut::from(&frame[..]), u32::try_from(pieces.count)?);
+        let mut head = BytesMut::from(&frame[..]);
+        let count = u32::try_from(pieces.count)?;
         // The length of the empty list gives way to the real one.
         if is_flexible {
             head.truncate(head.len() - 1);

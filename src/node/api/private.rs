@@ -25,7 +25,8 @@ pub(crate) fn admit(ctx: &NodeContext, further: &[Operation]) -> Result<(), Refu
 }
 
 fn check_listener_of_broker(ctx: &NodeContext) -> Result<(), Refusal> {
-    let (image, listener) = (ctx.image(), &*ctx.session.listener);
+    let image = ctx.image();
+    let listener = &*ctx.session.listener;
     let own = &ctx.node.options.startup_config().endpoints.inter_broker;
     // During a rolling change of inter.broker.listener.name, the brokers use two listeners.
     let is_used = |listener| {

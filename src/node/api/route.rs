@@ -45,7 +45,8 @@ pub(super) fn find_route(
 }
 
 fn is_between_nodes(apis: &[Api], kind: ListenerKind, start: &RequestStart<'_>) -> bool {
-    let (key, version) = (start.prefix.api_key, start.prefix.api_version);
+    let key = start.prefix.api_key;
+    let version = start.prefix.api_version;
     (key == FETCH_KEY && start.client_id.is_some_and(|it| it.contains(FOLLOWER_MARK)))
         || (is_private(key) && kind == ListenerKind::Controller)
         || find_api(apis, key).is_some_and(|it| it.is_between_nodes(kind, version))

@@ -301,7 +301,8 @@ impl Execution {
         if let (Some(watcher), Some(response)) = (&self.watcher, &response) {
             watcher.record_errors(&|visit| response.errors(visit));
         }
-        let (correlation_id, version) = (self.correlation_id, self.version);
+        let correlation_id = self.correlation_id;
+        let version = self.version;
         let bytes_max = self.response_bytes_max;
         let encode = |it: &mut dyn AnyResponse| it.take_frame(correlation_id, version, bytes_max);
         let encoded = self.measure(|| response.map_or(Ok(Chunks::new()), encode));

@@ -78,7 +78,8 @@ impl Service for ApiDispatcher {
     }
 
     fn review_frame(&self, size: usize) -> LargeFrame {
-        let (node, options) = (self.node(), self.node().options.current());
+        let node = self.node();
+        let options = self.node().options.current();
         let of_socket = options.config.socket_request_max_bytes.unsigned_abs() as usize;
         if size > of_socket || matches!(self.role, Role::Controller(_)) {
             return LargeFrame::Forbidden;
@@ -87,7 +88,10 @@ impl Service for ApiDispatcher {
         let topics = image.configs.of_type(ResourceType::Topic);
         let sizes = topics.filter_map(|it| it.1.get("max.message.bytes")?.trim().parse().ok());
         let of_broker = options.config.message_max_bytes.unsigned_abs() as usize;
-        let limit = (node.budgets.limits).frame_for_batch(sizes.fold(of_broker, usize::max));
+        let limit = node
+            .budgets
+            .limits
+            .frame_for_batch(sizes.fold(of_broker, usize::max));
         node.budgets.frame_limit.fetch_max(limit, Ordering::Relaxed);
         if size <= limit {
             LargeFrame::Allowed

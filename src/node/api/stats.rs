@@ -84,7 +84,8 @@ impl RequestStats {
         client_id: Option<&str>,
         shared_work: Option<(u64, u64)>,
     ) -> RequestMeter {
-        let (user, client_id) = (&session.principal, client_id.unwrap_or_default());
+        let user = &session.principal;
+        let client_id = client_id.unwrap_or_default();
         let connect = || self.clients.connect(user.name(), client_id);
         RequestMeter {
             shard: self.shards.own().clone(),
@@ -147,7 +148,8 @@ impl RequestMeter {
     pub(crate) fn end(&self, summary: &RequestSummary) {
         let known_end = self.work_ended.filter(|_| self.first_wait.is_none());
         let now = known_end.unwrap_or_else(clock::stopwatch_nanos);
-        let (bytes_in, bytes_out) = (summary.bytes_in as u64, summary.bytes_out as u64);
+        let bytes_in = summary.bytes_in as u64;
+        let bytes_out = summary.bytes_out as u64;
         let throttle_ms = u64::from(summary.throttle_ms);
         if let Some(client) = &self.client {
             client.bytes_in.fetch_add(bytes_in, Ordering::Relaxed);
@@ -203,7 +205,8 @@ impl RequestCounts {
 
     /// The times of all requests in each phase, and in both.
     pub fn phases(&self) -> [(&'static str, Histogram); 3] {
-        let (mut local, mut total) = (self.immediate.clone(), self.immediate.clone());
+        let mut local = self.immediate.clone();
+        let mut total = self.immediate.clone();
         local.merge(&self.before_wait);
         total.merge(&self.waited);
         let mut remote = self.after_wait.clone();

@@ -56,7 +56,8 @@ impl NodeContext {
 
     fn admit(&self, growth: Growth, code: ErrorCode) -> Result<(), Refusal> {
         memory::expect_growth(growth.bytes());
-        let (budgets, user) = (&self.node.budgets, self.session.principal.name());
+        let budgets = &self.node.budgets;
+        let user = self.session.principal.name();
         let client = (self.session.peer.ip(), self.client_id.as_deref());
         let admit = |used| budgets.growth.lock().admit(user, client, growth, used);
         // Memory may have been freed since the last measurement.
@@ -71,7 +72,8 @@ impl NodeContext {
         static LIMIT: LazyLock<LogLimit> = LazyLock::new(LogLimit::default);
         self.node.budgets.refusals.fetch_add(1, Ordering::Relaxed);
         if let Some(line) = LIMIT.admit() {
-            let (user, peer) = (self.session.principal.name(), self.session.peer);
+            let user = self.session.principal.name();
+            let peer = self.session.peer;
             warn!(
                 api = self.api_name, user, %peer, client = self.client_id.as_deref(),
                 used = memory::used(), omitted = line.omitted,

@@ -414,7 +414,8 @@ pub(super) mod tests {
     #[test]
     fn every_request_has_the_layout_of_its_decoder_and_an_encodable_refusal() {
         for_each_sample(|api, version, body| {
-            let (name, mut body) = (api.name(), Bytes::from(body));
+            let name = api.name();
+            let mut body = Bytes::from(body);
             layout::check(api.key, version, &mut body, usize::MAX).unwrap();
             assert!(
                 refuses(api.key, &body, version),

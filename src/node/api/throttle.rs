@@ -184,18 +184,20 @@ impl ClientThrottle {
     }
 
     pub(crate) fn mutation_quota(&self, is_strict: bool) -> MutationQuota {
-        match self.progress.lock().is_exempt {
-            true => MutationQuota::default(),
-            false => self.quotas.mutation_quota(is_strict),
+        if self.progress.lock().is_exempt {
+            MutationQuota::default()
+        } else {
+            self.quotas.mutation_quota(is_strict)
         }
     }
 
     /// The most bytes of records that a Fetch response may have.
     #[expect(clippy::cast_possible_truncation, reason = "the cast saturates")]
     pub(crate) fn fetch_bytes_max(&self) -> i32 {
-        match self.progress.lock().is_exempt {
-            true => i32::MAX,
-            false => self.quotas.fetch_bytes_max() as i32,
+        if self.progress.lock().is_exempt {
+            i32::MAX
+        } else {
+            self.quotas.fetch_bytes_max() as i32
         }
     }
 
@@ -243,7 +245,8 @@ impl ClientThrottle {
                 principal,
                 ..
             } = &*self.session;
-            let (user, api_key) = (principal.name(), summary.api_key);
+            let user = principal.name();
+            let api_key = summary.api_key;
             debug!(%listener, %peer, user, api_key, millis, "a client is throttled");
             self.pause(millis);
         }

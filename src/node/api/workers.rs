@@ -65,7 +65,8 @@ impl MetadataCopy {
 impl MetadataCopies {
     fn new(source: &watch::Receiver<PublishedImage>) -> Self {
         Self(PerWorker::new(|| {
-            let (source, seen) = (source.clone(), None);
+            let source = source.clone();
+            let seen = None;
             Mutex::new(MetadataCopy { source, seen })
         }))
     }

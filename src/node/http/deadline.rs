@@ -48,7 +48,8 @@ impl<S> DeadlineStream<S> {
             } else {
                 CLIENT_TIMEOUT
             };
-            (self.deadline, self.timer) = (clock::now() + limit, None);
+            self.deadline = clock::now() + limit;
+            self.timer = None;
         }
     }
 

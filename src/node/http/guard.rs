@@ -127,9 +127,10 @@ pub fn parse_host(text: &str) -> Result<String, &'static str> {
         return Ok(ip.to_string());
     }
     let is_plain = |c: char| c.is_ascii_alphanumeric() || "-._".contains(c);
-    match (1..=HOST_BYTES_MAX).contains(&text.len()) && text.chars().all(is_plain) {
-        true => Ok(text.to_owned()),
-        false => Err("write a host name or an IP address, without a port"),
+    if (1..=HOST_BYTES_MAX).contains(&text.len()) && text.chars().all(is_plain) {
+        Ok(text.to_owned())
+    } else {
+        Err("write a host name or an IP address, without a port")
     }
 }
 

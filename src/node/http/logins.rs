@@ -94,7 +94,8 @@ impl Logins {
                 checked.map_err(|why| (Some(TOKEN_MECHANISM), why))
             }
             Credentials::Password(name, password) => {
-                let (sasl, stored) = (sasl.clone(), stored.clone());
+                let sasl = sasl.clone();
+                let stored = stored.clone();
                 let turn = PASSWORD_CHECKS.acquire().await;
                 let check = move || (sasl.check_password(&*stored, &name, &password), drop(turn)).0;
                 let checked = tasks::spawn_blocking(check).await;

@@ -130,7 +130,9 @@ fn is_refusal(response: &Response) -> bool {
 
 /// The text is cut between words, since ACLs cannot be applied to a part of a name.
 fn describe_refusal(head: &Parts, response: &Response) -> Refused {
-    let (method, path, status) = (&head.method, head.uri.path(), response.status);
+    let method = &head.method;
+    let path = head.uri.path();
+    let status = response.status;
     let mut text = format!("{method} {path} got {status}: {}", response.error_message());
     if text.len() > REFUSAL_BYTES_MAX {
         let mut spaces = text.match_indices(' ').map(|(at, _)| at);

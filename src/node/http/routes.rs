@@ -105,9 +105,10 @@ async fn can_shrink(State(handlers): State<Arc<Handlers>>, uri: Uri) -> Response
 }
 
 fn respond(answer: &Answer) -> Response {
-    let status = match answer.is_yes {
-        true => StatusCode::OK,
-        false => StatusCode::SERVICE_UNAVAILABLE,
+    let status = if answer.is_yes {
+        StatusCode::OK
+    } else {
+        StatusCode::SERVICE_UNAVAILABLE
     };
     (status, answer.to_string()).into_response()
 }

@@ -218,7 +218,8 @@ impl Connections {
 
     /// Adds a connection. At the limit it closes the oldest one, and prefers those without a request.
     fn register(&self) -> Arc<OpenConnection> {
-        let (new, mut open) = (Arc::<OpenConnection>::default(), self.open.lock());
+        let new = Arc::<OpenConnection>::default();
+        let mut open = self.open.lock();
         if open.len() == self.settings.connections_max {
             let idle = open
                 .iter()

@@ -58,7 +58,8 @@ impl AddressQuotas {
         if Arc::ptr_eq(&limits, &self.limits) {
             return;
         }
-        let (mut addresses, mut hosts) = (Vec::new(), Vec::new());
+        let mut addresses = Vec::new();
+        let mut hosts = Vec::new();
         for (name, most) in limits.given() {
             match parse_address(name) {
                 Some(address) => addresses.push((address, most)),
@@ -95,7 +96,8 @@ impl AddressQuotas {
         };
         if let Some(line) = self.log_limit.admit() {
             let cause = format!("its IP address exceeds connection_creation_rate={most}");
-            let (listener, omitted) = (&self.listener, line.omitted);
+            let listener = &self.listener;
+            let omitted = line.omitted;
             warn!(%listener, %peer, client = "unknown", cause, omitted, "connection closed");
         }
         if let Ok(permit) = self.held_connections.clone().try_acquire_owned() {

@@ -171,8 +171,10 @@ impl<'a> Login<'a> {
         let end = lifetime.and_then(|lifetime| clock::now().checked_add(lifetime));
         let response = message_frame(framing, last_message, lifetime_ms.unwrap_or(0));
         self.socket.write(response).await?;
-        let (listener, peer) = (&self.session.listener, self.session.peer);
-        let (mechanism, user) = (enabled.name(), identity.principal.name());
+        let listener = &self.session.listener;
+        let peer = self.session.peer;
+        let mechanism = enabled.name();
+        let user = identity.principal.name();
         debug!(%listener, %peer, mechanism, user, lifetime_ms, "authenticated");
         Ok(LoggedIn {
             principal: identity.principal,
@@ -269,7 +271,8 @@ impl<'a> Login<'a> {
             }
         };
         let message = rejection.message.clone().unwrap_or_else(|| {
-            let (again, name) = (if is_renewal { "re-" } else { "" }, enabled.name());
+            let again = if is_renewal { "re-" } else { "" };
+            let name = enabled.name();
             format!(
                 "Authentication failed during {again}authentication due to invalid credentials \
                  with SASL mechanism {name}"
@@ -402,7 +405,8 @@ fn message_frame(framing: Framing, message: Vec<u8>, session_lifetime_ms: i64) -
 }
 
 fn response_frame<T: Encodable + HeaderVersion>(request: RequestPrefix, response: &T) -> Chunks {
-    let (mut bytes, version) = (BytesMut::new(), request.api_version);
+    let mut bytes = BytesMut::new();
+    let version = request.api_version;
     let is_flexible = T::header_version(version) >= 1;
     header::put_response_header(&mut bytes, request.correlation_id, is_flexible);
     let encoded = response.encode(&mut bytes, version);

@@ -99,7 +99,7 @@ impl RequestBudget {
 impl ReservedBytes {
     /// The bytes that the frame has in the account of memory.
     pub(super) fn in_account(&self) -> usize {
-        (self.memory.as_ref()).map_or(0, |it| it.reservation.bytes())
+        self.memory.as_ref().map_or(0, |it| it.reservation.bytes())
     }
 }
 

@@ -437,9 +437,10 @@ impl Connection {
             return Err(EndReason::ServerStopped);
         }
         self.responses.shrink_if_empty();
-        match self.owes_responses() || !self.frames.received().is_empty() {
-            true => _ = self.count_kept(0),
-            false => self.kept.set(0, 0),
+        if self.owes_responses() || !self.frames.received().is_empty() {
+            _ = self.count_kept(0);
+        } else {
+            self.kept.set(0, 0)
         }
         if self.session.read_pause.is_set() && !self.owes_responses() {
             return Box::pin(self.pause_reading()).await;
@@ -472,9 +473,10 @@ impl Connection {
             let has_memory = self.reserve_frame(size, &mut reserved);
             if !is_complete || !has_memory {
                 self.reserved_bytes = Some(reserved);
-                return match has_memory {
-                    true => NextFrame::Incomplete,
-                    false => NextFrame::OverBudget(size),
+                return if has_memory {
+                    NextFrame::Incomplete
+                } else {
+                    NextFrame::OverBudget(size)
                 };
             }
         }
@@ -510,7 +512,9 @@ impl Connection {
         };
         let request = context.tasks.until_stopped(socket.skip_records(size)).await;
         let is_in_session = |request: &Bytes| {
-            (self.session_limit.as_ref()).is_none_or(|it| it.admit(request) == Admission::Execute)
+            self.session_limit
+                .as_ref()
+                .is_none_or(|it| it.admit(request) == Admission::Execute)
         };
         let request = request.flatten().filter(is_in_session);
         let refusal = Refusal::new(ErrorCode::MessageTooLarge, close.cause.clone());
@@ -562,7 +566,7 @@ impl Connection {
         taken: ReservedBytes,
     ) -> Result<usize, CloseConnection> {
         let permit = self.context.budget.request_permit().await;
-        if let Some(count) = (self.context).execute_immediately(
+        if let Some(count) = self.context.execute_immediately(
             &self.session,
             &mut self.frames,
             &mut self.responses,
@@ -614,7 +618,8 @@ impl Connection {
             .frames
             .kept_bytes()
             .saturating_sub(reserved + UNCOUNTED_BYTES);
-        let (mut in_requests, in_responses) = (input, self.responses.kept_bytes() + more);
+        let mut in_requests = input;
+        let in_responses = self.responses.kept_bytes() + more;
         if let Some(request) = &self.executing {
             let of_frame = request.reserved.in_account();
             in_requests += WAITING_REQUEST_BYTES + request.frame_bytes.saturating_sub(of_frame);
@@ -656,7 +661,8 @@ impl Connection {
     async fn write_until_stopped(&mut self, mut chunks: Chunks) -> Result<(), EndReason> {
         let unsent = bytes_in_memory(&chunks);
         let held = self.count_kept(unsent);
-        let (account, has_handler) = (&self.context.budget.memory, self.executing.is_some());
+        let account = &self.context.budget.memory;
+        let has_handler = self.executing.is_some();
         let is_protected = self.session.end.is_protected.get().is_some();
         if unsent > OVERRUN_BYTES_MIN && !is_protected && account.is_overrun(unsent) {
             let cause = format!(
@@ -664,7 +670,8 @@ impl Connection {
             );
             return Err(EndReason::Stalled(CloseConnection::new(cause)));
         }
-        let (guard, tasks) = (&self.guard, &self.context.tasks);
+        let guard = &self.guard;
+        let tasks = &self.context.tasks;
         let stop_timeout = async {
             tasks.stopped().await;
             clock::sleep(FINAL_WRITE_TIMEOUT).await;
@@ -680,7 +687,8 @@ impl Connection {
             }
             std::future::pending().await
         };
-        let (has_progressed, reads_disk) = (AtomicBool::new(false), AtomicBool::new(false));
+        let has_progressed = AtomicBool::new(false);
+        let reads_disk = AtomicBool::new(false);
         let progress = |step| {
             reads_disk.store(step == Progress::ReadBegins, Ordering::Relaxed);
             if step == Progress::Sent {
@@ -692,7 +700,9 @@ impl Connection {
         let may_stall = (held > UNCOUNTED_BYTES || has_handler) && !is_protected;
         let stall = async {
             let waits_for_client = || !reads_disk.load(Ordering::Relaxed);
-            (StallWatch::default().wait(account, &has_progressed, waits_for_client)).await;
+            StallWatch::default()
+                .wait(account, &has_progressed, waits_for_client)
+                .await;
             close_stalled(account, held, "unsent responses")
         };
         let began = clock::stopwatch_nanos();
@@ -720,12 +730,16 @@ impl Connection {
         let memory = frame_memory(&mut self.reserved_bytes);
         let reserved = memory.as_ref().map_or(0, |it| it.reservation.bytes());
         // The account may fill up during the wait.
-        let limit = move |received| match account.is_tight() {
-            true => reserved.saturating_sub(received) + SIZE_LEN + SMALL_FRAME_BYTES,
-            false => usize::MAX,
+        let limit = move |received| {
+            if account.is_tight() {
+                reserved.saturating_sub(received) + SIZE_LEN + SMALL_FRAME_BYTES
+            } else {
+                usize::MAX
+            }
         };
         let may_stall = may_read && self.session.end.is_protected.get().is_none();
-        let stall = (memory.filter(|_| may_stall))
+        let stall = memory
+            .filter(|_| may_stall)
             .map(|it| Box::pin(it.watch.wait(account, &it.has_progressed, || true)));
         tokio::select! {
             biased;
@@ -810,7 +824,8 @@ impl Connection {
             }
         };
         release_buffer(&mut self.frames);
-        (self.frames, self.reserved_bytes) = (FrameBuffer::default(), None);
+        self.frames = FrameBuffer::default();
+        self.reserved_bytes = None;
         let until = clock::now() + PENDING_RESPONSE_TIMEOUT;
         while self.owes_responses() {
             match self.write_ready_responses().await {

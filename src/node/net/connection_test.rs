@@ -115,7 +115,8 @@ impl Service for RecordingService {
 }
 
 pub(crate) fn recording_context() -> (Arc<ListenerContext>, Arc<Activity>) {
-    let (mut context, activity) = (listener_context(), Arc::<Activity>::default());
+    let mut context = listener_context();
+    let activity = Arc::<Activity>::default();
     activity.start();
     Arc::get_mut(&mut context).unwrap().service = Arc::new(RecordingService(activity.clone()));
     (context, activity)
@@ -294,7 +295,8 @@ async fn only_the_connection_of_the_throttled_client_pauses() {
 #[tokio::test]
 async fn the_activity_has_an_open_connection_and_then_the_cause_of_its_end() {
     let (mut client, server) = connected_sockets().await;
-    let (connections, (context, activity)) = (Connections::new(), recording_context());
+    let connections = Connections::new();
+    let (context, activity) = recording_context();
     activity.set_connections(&connections);
     let (guard, session) = register_in(&connections, server).await;
     let talk = async {

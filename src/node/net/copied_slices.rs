@@ -117,8 +117,10 @@ mod tests {
 
     #[test]
     fn a_slice_is_read_once_until_any_handle_truncates_its_file() {
-        let (dir, mut copies) = (TempDir::new(), CopiedSlices::new());
-        let (slice, other) = (slice_of(&dir, "a", b"old"), slice_of(&dir, "b", b"two"));
+        let dir = TempDir::new();
+        let mut copies = CopiedSlices::new();
+        let slice = slice_of(&dir, "a", b"old");
+        let other = slice_of(&dir, "b", b"two");
         copies.begin_send(truncation_count());
         assert_copy(
             &mut copies,
@@ -140,7 +142,8 @@ mod tests {
 
     #[test]
     fn many_slices_take_bounded_memory_and_keep_no_file_open() {
-        let (dir, mut copies) = (TempDir::new(), CopiedSlices::new());
+        let dir = TempDir::new();
+        let mut copies = CopiedSlices::new();
         let content = Vec::from_iter((0..=250).cycle().take(40_000));
         let whole = slice_of(&dir, "a", &content);
         for at in 0..400 {

@@ -38,8 +38,11 @@ pub struct FailedLogin<'a> {
 impl FailedLogin<'_> {
     /// Counts, records and logs the failure.
     pub fn report(self, count: Option<&AtomicU64>, activity: Option<&Activity>, limit: &LogLimit) {
-        let (listener, service, peer) = (self.listener, self.service, self.peer);
-        let (user, cause) = (self.rejection.user.as_deref(), &*self.rejection.cause);
+        let listener = self.listener;
+        let service = self.service;
+        let peer = self.peer;
+        let user = self.rejection.user.as_deref();
+        let cause = &*self.rejection.cause;
         let (mechanism, error) = match self.stage {
             Stage::Tls => (None, None),
             Stage::Sasl(mechanism) => (mechanism, Some(ErrorCode::SaslAuthenticationFailed)),

@@ -39,7 +39,9 @@ impl FrameMemory {
             on_check();
             frame.purpose_on(frame.route())
         };
-        (self.reservation.grow(self.wanted, frame.session, purpose)).await;
+        self.reservation
+            .grow(self.wanted, frame.session, purpose)
+            .await;
     }
 }
 
@@ -78,9 +80,10 @@ impl ArrivingFrame<'_> {
             return true;
         }
         let account = kept.account();
-        let route = match account.is_tight() || account.is_short() {
-            true => self.route(),
-            false => Route::Usual,
+        let route = if account.is_tight() || account.is_short() {
+            self.route()
+        } else {
+            Route::Usual
         };
         let memory = memory.get_or_insert_with(|| {
             let holder = if route == Route::OfNode {
@@ -95,8 +98,12 @@ impl ArrivingFrame<'_> {
                 has_progressed: false.into(),
             })
         });
-        memory.wanted = (self.size).min(FIRST_STEP_BYTES.max(STEP_FACTOR * self.received.len()));
-        (memory.reservation).try_grow(memory.wanted, self.purpose_on(route))
+        memory.wanted = self
+            .size
+            .min(FIRST_STEP_BYTES.max(STEP_FACTOR * self.received.len()));
+        memory
+            .reservation
+            .try_grow(memory.wanted, self.purpose_on(route))
     }
 }
 
@@ -108,9 +115,10 @@ pub(super) fn take_frame(
 ) -> (Bytes, usize) {
     let may_share_buffer = (SMALL_FRAME_BYTES + 1..BUFFER_BYTES).contains(&size)
         && frames.capacity() > size + UNCOUNTED_BYTES;
-    let frame = match may_share_buffer && account.is_tight() {
-        true => frames.copy_frame(size),
-        false => frames.remove_frame(size),
+    let frame = if may_share_buffer && account.is_tight() {
+        frames.copy_frame(size)
+    } else {
+        frames.remove_frame(size)
     };
     let bytes = if may_share_buffer && !frame.is_unique() {
         BUFFER_BYTES

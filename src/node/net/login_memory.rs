@@ -47,9 +47,12 @@ impl LoginMemory {
     /// ones the newest goes, so that the others can finish.
     pub(super) fn charge(&self, bytes: usize, session: &Arc<Session>) -> Charge<'_> {
         // Any size fits beside some small messages.
-        let (bytes, mut state) = (bytes.min(self.capacity / 3 * 2), self.state.lock());
-        (state.used, state.next_number) = (state.used + bytes, state.next_number + 1);
-        let (key, now) = ((bytes, state.next_number), clock::now());
+        let bytes = bytes.min(self.capacity / 3 * 2);
+        let mut state = self.state.lock();
+        state.used = state.used + bytes;
+        state.next_number = state.next_number + 1;
+        let key = (bytes, state.next_number);
+        let now = clock::now();
         state.holders.insert(key, (now, session.clone()));
         let select = |is_overdue| {
             let all = state.holders.iter().rev();

@@ -205,9 +205,10 @@ impl MemoryAccount {
             let other = all.saturating_sub(used + memory::kept_for_failover());
             let capacity = capacity_beside(other, self.node_bytes);
             // Reserved bytes that have not arrived would pass for freed state.
-            match used.saturating_sub(self.in_responses.load(Relaxed)) <= self.node_bytes / 32 {
-                true => self.capacity.store(capacity, Relaxed),
-                false => _ = self.capacity.fetch_min(capacity, Relaxed),
+            if used.saturating_sub(self.in_responses.load(Relaxed)) <= self.node_bytes / 32 {
+                self.capacity.store(capacity, Relaxed)
+            } else {
+                _ = self.capacity.fetch_min(capacity, Relaxed);
             }
         }
     }
@@ -251,7 +252,9 @@ impl MemoryAccount {
 
 /// Half of a node's memory, and less once its stored state has taken a quarter.
 fn capacity_beside(other_bytes: usize, node_bytes: usize) -> usize {
-    ((node_bytes / 4 * 3).saturating_sub(other_bytes)).clamp(node_bytes / 6, node_bytes / 2)
+    (node_bytes / 4 * 3)
+        .saturating_sub(other_bytes)
+        .clamp(node_bytes / 6, node_bytes / 2)
 }
 
 /// A part of an account, until it is dropped. It is boxed, since most connections and requests have none.
@@ -284,12 +287,15 @@ impl Reservation {
     /// Waits until the reservation has `total` bytes. A cancelled wait keeps its place for the next one.
     pub async fn grow(&mut self, total: usize, session: &Session, purpose: impl Fn() -> Purpose) {
         let this = &mut *self.0;
-        let (account, now) = (this.account.clone(), clock::now());
+        let account = this.account.clone();
+        let now = clock::now();
         let since = *this.waits_since.get_or_insert(now);
-        let number =
-            *(this.number).get_or_insert_with(|| account.next_number.fetch_add(1, Relaxed));
+        let number = *this
+            .number
+            .get_or_insert_with(|| account.next_number.fetch_add(1, Relaxed));
         let mut waiter = Waiter::join(&account, purpose(), (this.holder != Holder::NODES, number));
-        let (mut check_at, mut is_logged) = (now + CHECK_INTERVAL, now >= since + CHECK_INTERVAL);
+        let mut check_at = now + CHECK_INTERVAL;
+        let mut is_logged = now >= since + CHECK_INTERVAL;
         while !this.try_grow(total, waiter.purpose, waiter.is_first()) {
             tokio::select! {
                 biased;
@@ -303,7 +309,8 @@ impl Reservation {
             if !is_logged {
                 is_logged = true;
                 let Session { listener, peer, .. } = session;
-                let (user, used) = (session.principal.name(), account.used.load(Relaxed));
+                let user = session.principal.name();
+                let used = account.used.load(Relaxed);
                 warn!(%listener, %peer, user, bytes = total, used, "a request waits for memory (node.memory.bytes)");
             }
         }
@@ -327,7 +334,9 @@ impl Reserved {
         if let Some(since) = self.waits_since.take() {
             let waited_ms = (clock::now() - since).as_millis();
             account.waits.fetch_add(1, Relaxed);
-            (account.waited_ms).fetch_add(waited_ms.try_into().unwrap_or(0), Relaxed);
+            account
+                .waited_ms
+                .fetch_add(waited_ms.try_into().unwrap_or(0), Relaxed);
         }
         true
     }
@@ -356,14 +365,17 @@ impl Reserved {
     /// Decides whether the first of a queue gets bytes that do not fit.
     fn may_exceed(&mut self, bytes: usize, purpose: Purpose) -> bool {
         let account = &*self.account;
-        let (capacity, used) = (account.capacity.load(Relaxed), account.used.load(SeqCst));
+        let capacity = account.capacity.load(Relaxed);
+        let used = account.used.load(SeqCst);
         let has_few_responses = account.in_responses.load(SeqCst) <= capacity / 4;
         let has_leeway =
             has_few_responses || (used <= capacity && account.has_room_for_responses());
         // A large one first gives the others the time to make room.
         let has_waited = || {
             used.saturating_sub(self.bytes) <= capacity / 4
-                || (self.waits_since).is_some_and(|since| clock::now() >= since + CHECK_INTERVAL)
+                || self
+                    .waits_since
+                    .is_some_and(|since| clock::now() >= since + CHECK_INTERVAL)
         };
         let is_due = match purpose {
             Purpose::WriteToSlowDisk => return false,
@@ -465,18 +477,22 @@ impl KeptMemory {
     /// Sets the memory of input and of a waiting handler, and that of unsent and pending responses.
     #[inline]
     pub(super) fn set(&mut self, in_requests: usize, in_responses: usize) {
-        let (account, bytes) = (&*self.account, in_requests + in_responses);
+        let account = &*self.account;
+        let bytes = in_requests + in_responses;
         let change = in_responses.wrapping_sub(self.in_responses);
         if change != 0 {
             account.in_responses.fetch_add(change, SeqCst);
         }
         if bytes > self.bytes {
             account.used.fetch_add(bytes - self.bytes, SeqCst);
-            (account.held_by(self.holder)).fetch_add(bytes - self.bytes, Relaxed);
+            account
+                .held_by(self.holder)
+                .fetch_add(bytes - self.bytes, Relaxed);
         } else if bytes < self.bytes {
             account.release(self.holder, self.bytes - bytes);
         }
-        (self.bytes, self.in_responses) = (bytes, in_responses);
+        self.bytes = bytes;
+        self.in_responses = in_responses;
     }
 }
 

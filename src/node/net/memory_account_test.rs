@@ -68,7 +68,8 @@ async fn waiters_are_served_in_their_order_with_nodes_first() {
     let (account, session) = account();
     let _of_nodes = try_reserve(&account, Holder::NODES, 8 * PART, Purpose::Frame).unwrap();
     let mut held = fill(&account, Purpose::Frame);
-    let (order, served) = (Mutex::new(Vec::new()), Mutex::new(Vec::new()));
+    let order = Mutex::new(Vec::new());
+    let served = Mutex::new(Vec::new());
     let wait = async |name, holder, bytes| {
         let mut reservation = account.reservation(holder);
         reservation.grow(bytes, &session, || Purpose::Frame).await;
@@ -134,9 +135,12 @@ async fn a_waiter_changes_its_queue_when_a_disk_becomes_slow() {
     let (account, session) = account();
     let _held = fill(&account, Purpose::Frame);
     let slow_from = clock::now() + 3 * CHECK_INTERVAL;
-    let purpose = || match clock::now() < slow_from {
-        true => Purpose::Frame,
-        false => Purpose::FrameBesideSlowDisk,
+    let purpose = || {
+        if clock::now() < slow_from {
+            Purpose::Frame
+        } else {
+            Purpose::FrameBesideSlowDisk
+        }
     };
     let mut reservation = account.reservation(ANN);
     let grown = reservation.grow(PART, &session, purpose);

@@ -35,8 +35,10 @@ impl MemoryLimits {
         let mut limits = Self::within(node);
         let of_socket = config.socket_request_max_bytes.try_into().unwrap_or(0);
         limits.one_frame_max = limits.one_frame_max.min(of_socket);
-        limits.one_frame =
-            (limits.one_frame.max(asked_frame_bytes(config))).min(limits.one_frame_max);
+        limits.one_frame = limits
+            .one_frame
+            .max(asked_frame_bytes(config))
+            .min(limits.one_frame_max);
         let login_message = usize::try_from(config.sasl_server_max_receive_size).unwrap_or(0);
         let logins = login_message.saturating_mul(LOGIN_MESSAGES);
         limits.logins = limits.logins.max(logins.min(node / 8));
@@ -51,7 +53,9 @@ impl MemoryLimits {
 
     /// The limit of a frame if a topic allows batches of this size.
     pub fn frame_for_batch(&self, bytes: usize) -> usize {
-        (bytes.saturating_add(BATCH_OVERHEAD_BYTES)).clamp(self.one_frame, self.one_frame_max)
+        bytes
+            .saturating_add(BATCH_OVERHEAD_BYTES)
+            .clamp(self.one_frame, self.one_frame_max)
     }
 
     pub(crate) fn within(node: usize) -> Self {

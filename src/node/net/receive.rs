@@ -71,7 +71,8 @@ impl Socket<'_> {
             fit_buffer(self.frames, SMALL_FRAME_BYTES);
             self.read_at_most(SMALL_FRAME_BYTES).await?;
         }
-        let (request, mut left) = (without_records(self.frames.received())?, SIZE_LEN + size);
+        let request = without_records(self.frames.received())?;
+        let mut left = SIZE_LEN + size;
         loop {
             let arrived = left.min(self.frames.received().len());
             self.frames.discard(arrived);

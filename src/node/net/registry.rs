@@ -101,7 +101,8 @@ impl Connections {
     /// Counts a new connection; returns its delay under `max.connection.creation.rate`, which is at
     /// most one sample of the window.
     pub(super) fn throttle_new_connection(&self, listener: AcceptingListener<'_>) -> Duration {
-        let (now, limits) = (clock::now(), listener.limits);
+        let now = clock::now();
+        let limits = listener.limits;
         let record = |rate: &mut Rate, most: u32| {
             let limit = Limit::with_short_delays(most.max(1).into(), limits.window);
             rate.record(now, 1.0, limit)
@@ -147,8 +148,10 @@ impl Connections {
     /// Searches all connections.
     pub fn has_client_left(&self, listener: &str, peer: SocketAddr) -> bool {
         let state = self.state.lock();
-        let mut own =
-            (state.by_id.values()).filter(|it| it.peer == peer && *it.listener == *listener);
+        let mut own = state
+            .by_id
+            .values()
+            .filter(|it| it.peer == peer && *it.listener == *listener);
         own.any(|it| it.stream.is_closed_by_peer())
     }
 
@@ -190,7 +193,8 @@ impl Connections {
         if state.is_refusing {
             connection.close_now();
         }
-        let (count, all) = (state.by_id.len(), listener.limits.connections_max);
+        let count = state.by_id.len();
+        let all = listener.limits.connections_max;
         drop(state);
         if count == 1 {
             self.first_connection_opened.notify_one();
@@ -240,12 +244,14 @@ impl Connections {
 
     /// Closes the connection that has been idle for the longest time, if that is at least `idle_min`.
     pub(super) fn close_one_idle_for(&self, idle_min: Duration) {
-        let (state, now_ms) = (self.state.lock(), self.elapsed_ms());
+        let state = self.state.lock();
+        let now_ms = self.elapsed_ms();
         let all = state.by_id.values();
         if let Some(connection) = all.min_by_key(|it| it.last_active_ms())
             && Duration::from_millis(now_ms.saturating_sub(connection.last_active_ms())) >= idle_min
         {
-            let (listener, peer) = (&connection.listener, connection.peer);
+            let listener = &connection.listener;
+            let peer = connection.peer;
             debug!(%listener, %peer, "closing an idle connection for a new one");
             connection.request_close();
             connection.last_active_ms.store(now_ms, Ordering::Relaxed);
@@ -254,7 +260,8 @@ impl Connections {
 
     /// Starts a task that closes connections that are idle for longer than `idle_max`.
     pub fn spawn_idle_closer(self: &Arc<Self>, idle_max: Duration, tasks: &Tasks) {
-        let (this, group) = (Arc::clone(self), tasks.clone());
+        let this = Arc::clone(self);
+        let group = tasks.clone();
         let pause = (idle_max / 20).clamp(IDLE_CHECK_INTERVAL_MIN, IDLE_CHECK_INTERVAL_MAX);
         tasks.spawn("idle-connections", async move {
             loop {
@@ -280,7 +287,8 @@ impl Connections {
         for connection in state.by_id.values() {
             let mut due = connection.last_active_ms().saturating_add(idle_ms);
             if due <= now_ms {
-                let (listener, peer) = (&connection.listener, connection.peer);
+                let listener = &connection.listener;
+                let peer = connection.peer;
                 debug!(%listener, %peer, "closing an idle connection");
                 connection.request_close();
                 // The connection has another idle period to send its pending responses.
@@ -344,9 +352,10 @@ impl OpenConnection {
     fn request_close(&self) {
         let again = self.is_closing.swap(true, Ordering::SeqCst);
         self.deny_exit();
-        let half = match again {
-            true => Shutdown::Both,
-            false => Shutdown::Read,
+        let half = if again {
+            Shutdown::Both
+        } else {
+            Shutdown::Read
         };
         // Shutting down fails if the socket is closed already, which does not matter.
         let _ = self.stream.shut_down(half);

@@ -43,7 +43,8 @@ impl StallWatch {
             if !account.is_short() {
                 account.wait_until_short().await;
             } else if waits_for_client() {
-                (self.ticks, self.silent_ticks) = (self.ticks + 1, self.silent_ticks + 1);
+                self.ticks = self.ticks + 1;
+                self.silent_ticks = self.silent_ticks + 1;
             }
         }
     }
@@ -70,11 +71,14 @@ mod tests {
 
     /// The seconds until a client stalls that makes progress at this interval. Others wait from second 100 on.
     async fn seconds_until_stall(interval: Duration) -> u64 {
-        let (account, has_progressed) = (MemoryAccount::new(1 << 40), AtomicBool::new(false));
+        let account = MemoryAccount::new(1 << 40);
+        let has_progressed = AtomicBool::new(false);
         let session = Session::without_connection("L", ListenerKind::Broker, Principal::ANONYMOUS);
-        let (began, mut watch) = (clock::now(), StallWatch::default());
+        let began = clock::now();
+        let mut watch = StallWatch::default();
         let client = async {
-            while (clock::timeout(interval, watch.wait(&account, &has_progressed, || true)).await)
+            while clock::timeout(interval, watch.wait(&account, &has_progressed, || true))
+                .await
                 .is_err()
             {
                 has_progressed.store(true, Ordering::Relaxed);
@@ -83,7 +87,9 @@ mod tests {
         let other = async {
             clock::sleep(100 * TICK).await;
             let mut reservation = account.reservation(Holder::NODES);
-            (reservation.grow(1 << 40, &session, || Purpose::WriteToSlowDisk)).await;
+            reservation
+                .grow(1 << 40, &session, || Purpose::WriteToSlowDisk)
+                .await;
         };
         tokio::select! {
             () = client => (clock::now() - began).as_secs(),

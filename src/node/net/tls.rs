@@ -117,7 +117,8 @@ impl TlsConnection {
             }
             return Ok(len);
         }
-        let (mut filled, mut bytes_without_data) = (0, 0);
+        let mut filled = 0;
+        let mut bytes_without_data = 0;
         while filled == 0 {
             // rustls limits empty records and new keys, but not both in turn.
             if bytes_without_data > KEPT_BYTES_MAX {
@@ -250,9 +251,11 @@ impl TlsConnection {
         });
         received.drain(..done);
         if received.is_empty() {
-            (received, self.has_more_records) = (Vec::new(), false);
+            received = Vec::new();
+            self.has_more_records = false;
         }
-        (self.received, self.decrypted) = (received, decrypted);
+        self.received = received;
+        self.decrypted = decrypted;
         processed
     }
 

@@ -81,7 +81,8 @@ async fn connected(
         connect(client, client_of_version(version)),
         handshake::accept(&server, config)
     );
-    let (mut client, mut tls) = (client.unwrap(), accepted.unwrap());
+    let mut client = client.unwrap();
+    let mut tls = accepted.unwrap();
     let mut first = vec![Chunk::Bytes(b"1"[..].into())];
     tls_writer::write_all(&mut tls, &server, &mut first, &|_| {})
         .await
@@ -121,9 +122,10 @@ async fn requests_get_responses_and_the_stream_ends_properly() {
 }
 
 fn client_of_version(version: &'static SupportedProtocolVersion) -> Arc<ClientConfig> {
-    let name = match version == &TLS12 {
-        true => "TLSv1.2",
-        false => "TLSv1.3",
+    let name = if version == &TLS12 {
+        "TLSv1.2"
+    } else {
+        "TLSv1.3"
     };
     let given = [
         ("ssl.truststore.type".to_owned(), "PEM".to_owned()),

@@ -38,9 +38,10 @@ impl Drop for WaitingBytes {
 }
 
 fn part_bytes() -> usize {
-    match WAITING_BYTES.load(Ordering::Relaxed) > WAITING_BYTES_MAX {
-        true => SMALL_PART_BYTES,
-        false => ENCRYPTED_BYTES_MAX,
+    if WAITING_BYTES.load(Ordering::Relaxed) > WAITING_BYTES_MAX {
+        SMALL_PART_BYTES
+    } else {
+        ENCRYPTED_BYTES_MAX
     }
 }
 

@@ -320,7 +320,8 @@ mod tests {
             Chunk::File(file_slice(&file, 0, 5)),
             bytes(b"tail"),
         ];
-        let (long, short) = (&content[10..2_000_010], &content[..5]);
+        let long = &content[10..2_000_010];
+        let short = &content[..5];
         let expected = [b"head", long, b"middle", short, b"tail"].concat();
         let got = bytes_received_from(|stream| async move {
             write(&stream, &mut chunks).await.unwrap();
@@ -384,7 +385,8 @@ mod tests {
         let is_copying_possible = page_cache::read_if_cached(&file, 0, &mut [0]);
         // The second response fills the socket, and has long slices between the short ones.
         for (partitions, len_max) in [(48, 100), (1000, 40_000)] {
-            let (mut chunks, mut expected) = (Vec::new(), Vec::new());
+            let mut chunks = Vec::new();
+            let mut expected = Vec::new();
             for at in 0..partitions {
                 let len = 1 + at * 7919 % len_max;
                 chunks.extend([

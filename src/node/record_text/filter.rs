@@ -31,7 +31,8 @@ pub struct Needle(Vec<Finder<'static>>);
 
 impl Needle {
     pub fn new(text: &str) -> Self {
-        let (quoted, compact) = (Json::from(text).to_string(), text.replace("\": ", "\":"));
+        let quoted = Json::from(text).to_string();
+        let compact = text.replace("\": ", "\":");
         let escaped = &quoted[1..quoted.len() - 1];
         // Python writes JSON in ASCII by default.
         let ascii = String::from_iter(escaped.encode_utf16().map(|it| match u8::try_from(it) {
@@ -178,7 +179,8 @@ mod tests {
 
     /// Offsets 0 to 2, and after a gap 10 and 11. The timestamp of each is 100 times its offset.
     fn batches() -> Vec<u8> {
-        let (mut first, mut second) = (BatchBuilder::new(0), BatchBuilder::new(10));
+        let mut first = BatchBuilder::new(0);
+        let mut second = BatchBuilder::new(10);
         first.append(0, Some(b"ann"), Some(b"red apple"), &[]);
         first.append(100, Some(b"anna"), None, &[(b"colour", Some(b"dark red"))]);
         first.append(200, None, Some(b"pear"), &[(b"colour", None)]);
@@ -188,7 +190,8 @@ mod tests {
     }
 
     fn found(filter: Filter) -> Vec<i64> {
-        let (mut found, mut offsets) = (Vec::new(), 0..12);
+        let mut found = Vec::new();
+        let mut offsets = 0..12;
         let searched = &mut Searched::default();
         let fetched = Fetched {
             batches: batches().into(),
@@ -208,7 +211,8 @@ mod tests {
 
     #[test]
     fn a_record_must_meet_all_conditions() {
-        let (bytes, needle) = (|it: &str| Some(it.into()), |it| Some(Needle::new(it)));
+        let bytes = |it: &str| Some(it.into());
+        let needle = |it| Some(Needle::new(it));
         let with = |change: &dyn Fn(&mut Filter)| {
             let mut filter = Filter::default();
             change(&mut filter);
@@ -219,9 +223,15 @@ mod tests {
         assert_eq!(with(&|it| it.text = needle("red")), [0, 1, 10]);
         assert_eq!(with(&|it| it.header = bytes("colour")), [1, 2]);
         assert_eq!(with(&|it| it.header_value = needle("dark")), [1, 10]);
-        let in_size = |it: &mut Filter| (it.header, it.header_value) = (bytes("size"), needle("k"));
+        let in_size = |it: &mut Filter| {
+            it.header = bytes("size");
+            it.header_value = needle("k");
+        };
         assert_eq!(with(&in_size), [10]);
-        let between = |it: &mut Filter| (it.since, it.until) = (Some(100), Some(1000));
+        let between = |it: &mut Filter| {
+            it.since = Some(100);
+            it.until = Some(1000);
+        };
         assert_eq!(with(&between), [1, 2, 10]);
     }
 

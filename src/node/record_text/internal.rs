@@ -66,7 +66,9 @@ pub fn share_state_record(key: &[u8], value: Option<&[u8]>) -> KeyAndValue {
         Some(StateRecord::Update(key, value)) => (key, Some(Json::new(&value, 0).to_string())),
         None => return Ok(None),
     };
-    let (group, topic_id, partition) = (Json::new(&key.group, 0), key.topic_id, key.partition);
+    let group = Json::new(&key.group, 0);
+    let topic_id = key.topic_id;
+    let partition = key.partition;
     let key = format!(r#"{{"groupId":{group},"topicId":"{topic_id}","partition":{partition}}}"#);
     Ok(Some((key, value)))
 }

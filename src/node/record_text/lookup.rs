@@ -41,8 +41,9 @@ pub async fn look_up_schema(id: SchemaId, get: Get<'_, '_>) -> Found<Result<Sche
 /// Parses a schema in the form of the registry's requests and responses.
 pub async fn with_references(root: Json, get: Get<'_, '_>) -> Found<Result<Schema, String>> {
     // Each open schema has its name and the number of its references that were looked at.
-    let (mut open, mut done, mut names) =
-        (vec![(String::new(), root, 0)], Vec::new(), HashSet::new());
+    let mut open = vec![(String::new(), root, 0)];
+    let mut done = Vec::new();
+    let mut names = HashSet::new();
     while let Some((name, json, seen)) = open.pop() {
         let Some(reference) = json
             .get("references")

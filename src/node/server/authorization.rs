@@ -17,7 +17,8 @@ const LOGGER: &str = "barnabas::server::authorization";
 
 /// Returns `None` if every client may do everything.
 pub(super) fn new_authorizer(config: &BrokerConfig) -> Result<Option<Authorizer>, Fault> {
-    let (class, users) = (config.authorizer_class_name.trim(), config.super_users());
+    let class = config.authorizer_class_name.trim();
+    let users = config.super_users();
     let allows_everyone = config.allow_everyone_if_no_acl_found();
     let users = users.iter().map(|user| user.parse::<Principal>());
     if is_built_in(class) {
@@ -85,7 +86,8 @@ pub(super) fn early_voters(
 
 /// Refuses a class that is not built in if the cluster has ACLs, which the operator wants enforced.
 pub(super) fn check_stored_acls(config: &BrokerConfig, image: &MetadataImage) -> Result<(), Fault> {
-    let (class, acls) = (config.authorizer_class_name.trim(), image.acls.len());
+    let class = config.authorizer_class_name.trim();
+    let acls = image.acls.len();
     if class.is_empty() || is_built_in(class) || acls == 0 {
         return Ok(());
     }
@@ -106,7 +108,8 @@ pub(super) fn check_acls_on_disk(config: &BrokerConfig, plan: &StartPlan) -> Res
 
 /// Warns of an authorizer class or of ACLs that have no effect.
 pub(super) fn warn_of_open_access(config: &BrokerConfig, image: &MetadataImage) {
-    let (class, acls) = (config.authorizer_class_name.trim(), image.acls.len());
+    let class = config.authorizer_class_name.trim();
+    let acls = image.acls.len();
     if is_built_in(class) {
         return;
     }

@@ -89,7 +89,8 @@ pub(super) async fn check_new_cluster(
     }
     // Another broker of this cluster may have been quicker, and written the first cut.
     // Its topic `__remote_log_metadata` was committed before that.
-    let (mut committed, mut is_logged) = (None, false);
+    let mut committed = None;
+    let mut is_logged = false;
     loop {
         let metadata = node.quorum.image().borrow().clone();
         if metadata.image.topics.iter().next().is_some() {

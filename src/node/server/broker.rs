@@ -84,7 +84,8 @@ impl Broker {
             &brokers,
             &listener_tasks,
         );
-        let (share_states, groups) = (parts.share_states.clone(), parts.groups.clone());
+        let share_states = parts.share_states.clone();
+        let groups = parts.groups.clone();
         let (publisher, updates) = Publisher::start(node, Some(parts)).await;
         let cut_off = CutOff {
             node: node.id,
@@ -177,13 +178,13 @@ impl Broker {
             }
         }
         if node.options.startup_config().controlled_shutdown_enable {
-            match is_alone {
-                true => node
-                    .tasks
+            if is_alone {
+                node.tasks
                     .until_stopped(self.lifecycle.shut_down())
                     .await
-                    .map(drop),
-                false => node.tasks.until_stopped(self.hand_over()).await,
+                    .map(drop)
+            } else {
+                node.tasks.until_stopped(self.hand_over()).await
             };
         }
         self.listener_tasks.stop_and_wait().await;

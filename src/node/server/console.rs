@@ -82,15 +82,16 @@ impl BoundConsole {
             );
         }
         let scheme = if protocol.uses_tls() { "https" } else { "http" };
-        let url = match bound.ip().is_unspecified() {
-            true => format!("{scheme}://localhost:{}/", bound.port()),
-            false => format!(
+        let url = if bound.ip().is_unspecified() {
+            format!("{scheme}://localhost:{}/", bound.port())
+        } else {
+            format!(
                 "{scheme}://{}/",
                 HttpAddress {
                     host: address.host.clone(),
                     port: bound.port()
                 }
-            ),
+            )
         };
         Ok(Some(Self {
             address,
@@ -101,7 +102,8 @@ impl BoundConsole {
     }
 
     pub(super) fn open(self, console: Arc<Console>) -> Result<HttpServer, Fault> {
-        let (address, url) = (self.address, self.url);
+        let address = self.address;
+        let url = self.url;
         let server = ConsolePort::serve(self.settings, console, self.socket);
         let server = server.map_err(|source| Fault::Console { address, source })?;
         info!("serving the console at {url}");

@@ -48,9 +48,10 @@ impl UsersOnDisk {
         let mut copy = MetadataCopy::read(Disk, dir)?;
         let own = own.and_then(Login::scram_user);
         let own = own.map(|(mechanism, name, password)| user_record(mechanism, name, password));
-        let added = match is_bootstrapped(&copy.image) {
-            true => &[],
-            false => first_records,
+        let added = if is_bootstrapped(&copy.image) {
+            &[]
+        } else {
+            first_records
         };
         for record in added
             .iter()

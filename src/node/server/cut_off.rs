@@ -96,7 +96,8 @@ impl CutOff {
             logs: Vec::new(),
             complete_logs: self.replicas.complete_logs(),
         };
-        let (request, timeout) = (&request, self.quorum.timeouts().request);
+        let request = &request;
+        let timeout = self.quorum.timeouts().request;
         let ask = |address: HostAndPort| {
             let location = ControllerLocation {
                 id: NodeId(-1),

@@ -65,7 +65,8 @@ impl Declarations {
         has_authorizer: bool,
         dev_topics: &[Arc<Topic>],
     ) -> Result<Option<Self>, Fault> {
-        let (path, mut sources) = (&config.declared_resources_file, Vec::new());
+        let path = &config.declared_resources_file;
+        let mut sources = Vec::new();
         if !config.roles.broker {
             if !path.is_empty() {
                 info!("declared.resources.file is ignored, because only brokers apply it");
@@ -218,7 +219,8 @@ impl Source {
     async fn apply(&mut self, select: fn(&Change) -> bool) -> Result<(Plan, Vec<Failure>), Fault> {
         let mut retries = Retries::new();
         loop {
-            let (resources, image) = (self.resources.clone(), self.metadata.borrow().image.clone());
+            let resources = self.resources.clone();
+            let image = self.metadata.borrow().image.clone();
             let compare =
                 move || Plan::new(&resources, &ClusterState::of_image(&image, &resources));
             let plan = tasks::spawn_blocking(compare)
@@ -256,7 +258,8 @@ impl Source {
 
     fn log_plan(&self, plan: &Plan) {
         let source = self.resources.source.as_str();
-        let (changes, kept) = (plan.changes.len(), plan.kept.len());
+        let changes = plan.changes.len();
+        let kept = plan.kept.len();
         info!(
             source,
             changes, kept, "compared the declared resources with the cluster"
@@ -307,14 +310,10 @@ impl Retries {
 }
 
 async fn wait_for_registrations(node: &NodeServices, replicas: usize, is_variable: bool) {
-    let (config, image) = (
-        node.options.startup_config(),
-        node.metadata.borrow().image.clone(),
-    );
-    let (registered, needed) = (
-        broker_counts(&image).0,
-        config.dev_brokers.unwrap_or(replicas),
-    );
+    let config = node.options.startup_config();
+    let image = node.metadata.borrow().image.clone();
+    let registered = broker_counts(&image).0;
+    let needed = config.dev_brokers.unwrap_or(replicas);
     if registered >= needed || image.partitions_on_broker(node.node_id).next().is_some() {
         return;
     }

@@ -41,7 +41,9 @@ pub(super) struct OpenedDirectories {
 
 /// Opens and locks all data directories that the options name.
 pub(super) fn open_directories(plan: &StartPlan) -> Result<OpenedDirectories, Fault> {
-    let (paths, metadata, identity) = (&plan.log_dirs, &plan.metadata_dir, &plan.identity);
+    let paths = &plan.log_dirs;
+    let metadata = &plan.metadata_dir;
+    let identity = &plan.identity;
     // The metadata directory is formatted first. If a new node crashes in between, the next start
     // would otherwise take an unformatted metadata directory for a disk that is not mounted.
     let held = LockedDir::lock(Disk, metadata, identity);
@@ -90,9 +92,10 @@ fn needs_operator(fault: &barnabas_log::fault::Fault) -> bool {
 }
 
 fn startup_fault(path: &Path, metadata_dir: &Path, fault: barnabas_log::fault::Fault) -> Fault {
-    match path == metadata_dir && !needs_operator(&fault) {
-        true => metadata_dir_fault(path, fault),
-        false => Fault::LogDirectory(fault),
+    if path == metadata_dir && !needs_operator(&fault) {
+        metadata_dir_fault(path, fault)
+    } else {
+        Fault::LogDirectory(fault)
     }
 }
 

@@ -31,10 +31,12 @@ pub(super) fn watch_metadata_dir(node: &NodeParts) {
 
 pub(super) fn watch_log_dirs(node: &NodeParts, replicas: &Arc<ReplicaManager>) {
     for dir in replicas.dirs().dirs() {
-        let (replicas, watched) = (replicas.clone(), (dir.path().into(), dir.watch.clone()));
+        let replicas = replicas.clone();
+        let watched = (dir.path().into(), dir.watch.clone());
         start_monitor(node, watched, HANGING_AFTER, move |previous, state| {
             if state != previous && (state == Stuck || previous >= Hanging) {
-                let (replicas, dir) = (replicas.clone(), dir.clone());
+                let replicas = replicas.clone();
+                let dir = dir.clone();
                 tasks::spawn_blocking(move || replicas.review_dir(&dir));
             }
         });
@@ -47,7 +49,8 @@ fn start_monitor(
     hanging: Duration,
     react: impl Fn(DiskState, DiskState) + Send + 'static,
 ) {
-    let (config, workers) = (node.options.startup_config(), node.workers.clone());
+    let config = node.options.startup_config();
+    let workers = node.workers.clone();
     // A short limit for followers is no wish to give up a disk at its first pause.
     let half_session = duration_from_ms(config.broker_session_timeout_ms.into()) / 2;
     let stuck = duration_from_ms(config.replica_lag_time_max_ms)

@@ -107,7 +107,8 @@ enum Unwatchable {
 impl Watcher {
     /// Keeps one task for each unfenced broker.
     async fn follow_metadata(self: Arc<Self>, tasks: Tasks) {
-        let (mut images, mut watches) = (self.images.clone(), BTreeMap::new());
+        let mut images = self.images.clone();
+        let mut watches = BTreeMap::new();
         loop {
             let brokers = self.unfenced_brokers();
             watches.retain(|epoch, _| brokers.contains_key(epoch));
@@ -160,11 +161,13 @@ impl Watcher {
     }
 
     async fn wait_for_exit(&self, broker: &BrokerRegistration) {
-        let (mut failing_since, mut is_logged) = (clock::now(), false);
+        let mut failing_since = clock::now();
+        let mut is_logged = false;
         loop {
             match self.connect_directly(broker).await {
                 Ok(mut connection) => {
-                    let ([local, address], opened) = (connection.ends(), clock::now());
+                    let [local, address] = connection.ends();
+                    let opened = clock::now();
                     debug!(broker = broker.id.0, %local, "a connection would show the exit of a broker");
                     if connection.closed().await && refuses_connections(address).await {
                         return;
@@ -233,13 +236,13 @@ impl Watcher {
         let inter_broker = &self.options.startup_config().endpoints.inter_broker;
         let protocol = |it: &Endpoint| SecurityProtocol::from_id(it.security_protocol);
         let uses_tls = |it: &Endpoint| protocol(it).is_some_and(SecurityProtocol::uses_tls);
-        let usable = broker
-            .endpoints
-            .iter()
-            .filter_map(|it| match protocol(it)?.uses_sasl() {
-                true => Some((it, Some(self.sasl.login(&it.name)?))),
-                false => Some((it, None)),
-            });
+        let usable = broker.endpoints.iter().filter_map(|it| {
+            if protocol(it)?.uses_sasl() {
+                Some((it, Some(self.sasl.login(&it.name)?)))
+            } else {
+                Some((it, None))
+            }
+        });
         let (endpoint, login) =
             usable.min_by_key(|(it, _)| (it.name != *inter_broker, uses_tls(it)))?;
         let connector =
@@ -281,7 +284,8 @@ mod tests {
 
     #[test]
     fn a_half_open_connection_does_not_hide_that_its_listener_has_closed() {
-        let (dir, address) = (TempDir::new(), ([127, 0, 1, 1], 9092).into());
+        let dir = TempDir::new();
+        let address = ([127, 0, 1, 1], 9092).into();
         let is_refused = sim::run(1, async || {
             let _broker = Process::start(&Host::new(1, dir.path()), async move {
                 let listener = net::listen(address, SocketOptions::default()).unwrap();

@@ -163,7 +163,8 @@ struct Heartbeats {
 impl Heartbeats {
     /// Runs until the broker may stop. An error is the reason why it must.
     async fn run(mut self) -> Result<(), &'static str> {
-        let (mut reported_directories, mut last_failure) = (0, None);
+        let mut reported_directories = 0;
+        let mut last_failure = None;
         loop {
             let unfenced = unfenced_epochs(&self.metadata.borrow());
             let request = self.next_request();
@@ -185,8 +186,8 @@ impl Heartbeats {
             };
             match &failure {
                 None => {
-                    (self.unreported.since, reported_directories) =
-                        (None, request.offline_log_dirs.len())
+                    self.unreported.since = None;
+                    reported_directories = request.offline_log_dirs.len();
                 }
                 Some(reason) if failure != last_failure => {
                     warn!("heartbeats to the controller fail: {reason}")
@@ -222,7 +223,11 @@ impl Heartbeats {
             cordoned_log_dirs: cordoned_dirs(&self.replicas, &metadata),
             describes_logs: true,
             has_crashed: self.replicas.has_crashed(),
-            logs: (self.responses.borrow().wanted_logs.iter())
+            logs: self
+                .responses
+                .borrow()
+                .wanted_logs
+                .iter()
                 .filter_map(|it| self.replicas.describe_log(it))
                 .collect(),
             complete_logs: self.replicas.complete_logs(),
@@ -255,12 +260,16 @@ impl Heartbeats {
         sent: &BrokerHeartbeatRequest,
         unfenced: &BTreeSet<i64>,
     ) {
-        let (id, replicas) = (self.node_id, &self.replicas);
+        let id = self.node_id;
+        let replicas = &self.replicas;
         let wanted = self.responses.borrow().wanted_logs.clone();
         // After a failure, the wanted logs are those that were just sent.
         let is_new = |log: &LeaderlessPartition| sent.logs.iter().all(|it| it.partition != *log);
         let is_awaited = |it: &PublishedImage| {
-            if (wanted.iter()).any(|it| replicas.describe_log(it).is_some() && is_new(it)) {
+            if wanted
+                .iter()
+                .any(|it| replicas.describe_log(it).is_some() && is_new(it))
+            {
                 return true;
             }
             let is_any_stopping = || {

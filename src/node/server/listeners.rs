@@ -56,7 +56,8 @@ impl BoundListeners {
 
     /// Frees the ports of the listeners that were removed or replaced at run time. Returns their names.
     pub(super) fn remove_outdated(&mut self, options: &Options) -> Vec<String> {
-        let (file, current) = (options.startup_config(), options.current());
+        let file = options.startup_config();
+        let current = options.current();
         let wanted = listener_changes::wanted(file, &current.config, &current.layers.node);
         let outdated = self.bound.extract_if(.., |it| {
             let name = it.endpoint.listener.as_str();
@@ -106,9 +107,10 @@ pub(super) struct OpenListener {
 impl OpenListener {
     /// An address that a local client can use, and whether other machines reach the port too.
     pub(super) fn description(&self) -> String {
-        let scope = match self.address.ip().is_unspecified() {
-            true => " and on all other interfaces",
-            false => "",
+        let scope = if self.address.ip().is_unspecified() {
+            " and on all other interfaces"
+        } else {
+            ""
         };
         format!("{}://{}{scope}", self.name, displayed_address(self.address))
     }

@@ -263,7 +263,8 @@ fn check_broker(config: &BrokerConfig, stored: &StoredVoters) -> Result<(), Faul
     else {
         return Ok(());
     };
-    let (node, configured) = (NodeId(config.node_id), configured_voters(config));
+    let node = NodeId(config.node_id);
+    let configured = configured_voters(config);
     let stored = stored.clone();
     if stored.contains(&node) {
         return Err(Fault::VoterAsBroker { node, stored });
@@ -313,7 +314,10 @@ fn is_own_controller(config: &BrokerConfig, (host, port): (&str, u16)) -> bool {
     let endpoints = &config.endpoints;
     let has_host = |it: &Endpoint| it.host.eq_ignore_ascii_case(host);
     let is_own_host = is_loopback(host) || endpoints.advertised.iter().any(has_host);
-    let mut own = (endpoints.controllers.iter()).chain(&endpoints.advertised_controllers);
+    let mut own = endpoints
+        .controllers
+        .iter()
+        .chain(&endpoints.advertised_controllers);
     own.any(|it| {
         let is_alias =
             is_loopback(host) && is_loopback(&it.host) && [host, &it.host].contains(&"localhost");
@@ -351,7 +355,8 @@ fn check_is_voter(config: &BrokerConfig, stored: &VoterIds) -> Result<(), Fault>
 }
 
 fn check_same_voters(config: &BrokerConfig, stored: &VoterIds) -> Result<(), Fault> {
-    let (stored, configured) = (stored.clone(), effective_voters(config));
+    let stored = stored.clone();
+    let configured = effective_voters(config);
     match (stored == configured, config.voters.is_empty()) {
         (true, _) => Ok(()),
         (false, true) => Err(Fault::LostVoters(stored, misspelling(config))),

@@ -88,14 +88,16 @@ impl Node {
         // Opening is the first write, so it follows all that a wrong option or a level fails.
         let opened = dirs::open_directories(&checked.plan)?;
         let (parts, quorum, mut route) = join_quorum(checked, &inputs, &opened, view, dev).await?;
-        let (roles, listener_tasks) = (parts.options.startup_config().roles, Tasks::new());
+        let roles = parts.options.startup_config().roles;
+        let listener_tasks = Tasks::new();
         let schemas = inputs
             .declared
             .as_ref()
             .and_then(Declarations::with_schemas);
         let mut registered = None;
         if roles.controller {
-            let (records, listeners) = (inputs.first_records, inputs.controller_listeners);
+            let records = inputs.first_records;
+            let listeners = inputs.controller_listeners;
             let endpoints = listeners.advertised.clone();
             let started =
                 controller::start(&parts, route.clone(), records, listeners, &listener_tasks);
@@ -323,7 +325,8 @@ async fn join_quorum(
         users_on_disk,
     } = checked;
     let workers = WorkerPool::start("connections").map_err(Fault::Threads)?;
-    let (id, tasks) = (NodeId(options.startup_config().node_id), Tasks::new());
+    let id = NodeId(options.startup_config().node_id);
+    let tasks = Tasks::new();
     tls.watch_files(&tasks);
     sasl.start(&tasks);
 
@@ -377,7 +380,8 @@ async fn join_quorum(
 
 /// Logs that the node has started. Returns the tasks that log its later events.
 fn announce_start(parts: &NodeParts, broker: Option<&Broker>) -> Tasks {
-    let (id, tasks) = (parts.id, Tasks::new());
+    let id = parts.id;
+    let tasks = Tasks::new();
     let replicas = broker.map(|broker| &broker.replicas);
     event_log::partitions::start(parts, replicas, &tasks);
     if let Some(replicas) = replicas {
@@ -400,9 +404,10 @@ fn first_records(
         return Ok(formatted.clone());
     }
     let users = credentials::first_users(config).map_err(|why| Fault::Option(why.message))?;
-    let features = match is_dev {
-        true => bootstrap::feature_records(&MetadataVersion::NEWEST.default_levels()),
-        false => bootstrap::default_feature_records(),
+    let features = if is_dev {
+        bootstrap::feature_records(&MetadataVersion::NEWEST.default_levels())
+    } else {
+        bootstrap::default_feature_records()
     };
     Ok([features, users].concat())
 }

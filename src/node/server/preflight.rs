@@ -213,9 +213,10 @@ pub(super) fn check(config: &BrokerConfig) -> Result<StartPlan, Fault> {
     }
     let expected = membership::expected_voters(config);
     let stored = StoredVoters::read(Disk, &metadata_dir, expected.as_ref())?;
-    let bootstrap_records = match found.is_readable(&metadata_dir) {
-        true => barnabas_quorum::read_bootstrap_records(Disk, &metadata_dir)?,
-        false => None,
+    let bootstrap_records = if found.is_readable(&metadata_dir) {
+        barnabas_quorum::read_bootstrap_records(Disk, &metadata_dir)?
+    } else {
+        None
     };
     let marks = DirectoryMarks {
         was_formatted: bootstrap_records.is_some(),

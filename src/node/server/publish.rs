@@ -200,7 +200,8 @@ impl Publisher {
         if self.tls.is_empty() {
             return;
         }
-        let (tls, options) = (self.tls.clone(), self.options.current());
+        let tls = self.tls.clone();
+        let options = self.options.current();
         let update = tasks::spawn_blocking(move || tls.update(&options.config));
         if update.await.is_err() {
             error!("reading keys and certificates crashed, which is a bug");

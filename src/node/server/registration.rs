@@ -65,7 +65,8 @@ pub(super) fn keep_controller_registered(
     route: &ControllerRoute,
     endpoints: &[Endpoint],
 ) -> oneshot::Receiver<()> {
-    let (id, incarnation_id) = (node.id, node.incarnation_id);
+    let id = node.id;
+    let incarnation_id = node.incarnation_id;
     let request = registration!(
         ControllerRegistrationRequest,
         controller_registration_request,
@@ -73,11 +74,13 @@ pub(super) fn keep_controller_registered(
     )
     .with_controller_id(id.0)
     .with_incarnation_id(incarnation_id.into());
-    let (route, mut images) = (route.clone(), node.quorum.image());
+    let route = route.clone();
+    let mut images = node.quorum.image();
     let (unregistered, registered) = oneshot::channel();
     node.tasks
         .spawn_until_stopped("controller-registration", async move {
-            let (mut unregistered, mut leaders) = (Some(unregistered), route.location.clone());
+            let mut unregistered = Some(unregistered);
+            let mut leaders = route.location.clone();
             let denial = NodeDenialLog::default();
             loop {
                 let known = images
@@ -151,11 +154,14 @@ pub(super) async fn register_broker(
         let field = lock.0.to_be_bytes().to_vec().into();
         request.unknown_tagged_fields.insert(tags::HELD_LOCK, field);
     }
-    let (online, process) = (dirs.dirs().into_iter(), node.incarnation_id);
+    let online = dirs.dirs().into_iter();
+    let process = node.incarnation_id;
     let proofs = online.map(move |it| it.sync_proof.begin_process(process));
     let proof = tasks::spawn_blocking(|| proofs.reduce(SyncProof::intersection)).await;
     if let Some(proof) = proof.ok().flatten().filter(|it| !it.topics.is_empty()) {
-        (request.unknown_tagged_fields).insert(tags::SYNC_PROOF, tags::encode(&proof));
+        request
+            .unknown_tagged_fields
+            .insert(tags::SYNC_PROOF, tags::encode(&proof));
     }
     let mut reason = None;
     let attempts = async {
@@ -241,9 +247,10 @@ async fn try_registration(
         .wait_for(|it| registered(&it.image) >= Some(epoch))
         .await;
     // Another process may replace the registration before its first heartbeat.
-    match known.is_ok_and(|it| registered(&it.image) == Some(epoch)) {
-        true => Ok(epoch),
-        false => Err(explain(node, ErrorCode::DuplicateBrokerRegistration)),
+    if known.is_ok_and(|it| registered(&it.image) == Some(epoch)) {
+        Ok(epoch)
+    } else {
+        Err(explain(node, ErrorCode::DuplicateBrokerRegistration))
     }
 }
 
@@ -284,7 +291,8 @@ fn explain(node: &NodeParts, code: ErrorCode) -> Failure {
                 .map(|(name, level)| format!("{name}={level}"));
             let supported =
                 SUPPORTED_FEATURES.map(|(name, it)| format!("{name}={}-{}", it.min, it.max));
-            let (used, supported) = (used.collect::<Vec<_>>().join(", "), supported.join(", "));
+            let used = used.collect::<Vec<_>>().join(", ");
+            let supported = supported.join(", ");
             Failure::Final(format!(
                 "the cluster uses [{used}], but this release supports [{supported}] ({name})"
             ))

@@ -155,7 +155,8 @@ impl BoundPort {
         } else {
             "http"
         };
-        let (name, login) = (listener.name.clone(), listener.needs_login);
+        let name = listener.name.clone();
+        let login = listener.needs_login;
         let port = RegistryPort {
             registry: registry.clone(),
             logins,

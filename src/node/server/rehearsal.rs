@@ -111,7 +111,8 @@ impl Rehearsal {
                 let _ = copy.image.replay(record);
             }
         }
-        (self.metadata, self.damage) = (Some(copy.image), copy.damage);
+        self.metadata = Some(copy.image);
+        self.damage = copy.damage;
     }
 
     fn note<T>(&mut self, step: Step, result: Result<T, impl ToString>) -> Option<T> {
@@ -146,7 +147,8 @@ mod tests {
 
     #[test]
     fn the_records_of_format_do_not_stand_in_for_the_metadata_of_partitions() {
-        let (scratch, version) = (TempDir::new(), MetadataVersion::DEFAULT);
+        let scratch = TempDir::new();
+        let version = MetadataVersion::DEFAULT;
         let dir = scratch.path();
         let identity = b"version=1\nnode.id=1\ncluster.id=AAAAAAAAAAAAAAAAAAAAAg\n";
         Disk.write_atomically(&dir.join(META_PROPERTIES), identity)

@@ -111,15 +111,17 @@ impl RunningListeners {
             return;
         }
         let options = self.group.options.clone();
-        let (file, current) = (options.startup_config(), options.current());
+        let file = options.startup_config();
+        let current = options.current();
         let wanted = listener_changes::wanted(file, &current.config, &current.layers.node);
         let definition = |name: &str| {
             ListenerDefinition::of(listener_changes::source(file, &current.config, name), name)
         };
         for (name, listener) in std::mem::take(&mut self.running) {
-            match wanted.contains(&name.as_str()) && listener.definition == definition(&name) {
-                true => drop(self.running.insert(name, listener)),
-                false => self.close(&name, &listener.serving).await,
+            if wanted.contains(&name.as_str()) && listener.definition == definition(&name) {
+                drop(self.running.insert(name, listener))
+            } else {
+                self.close(&name, &listener.serving).await
             }
         }
         for &listener in &wanted {
@@ -158,7 +160,8 @@ impl RunningListeners {
             .endpoint
             .as_ref()
             .expect("the broker has the listener");
-        let (options, name) = (self.group.options.clone(), endpoint.listener.clone());
+        let options = self.group.options.clone();
+        let name = endpoint.listener.clone();
         let load = move || ListenerSecurity::load(options.startup_config(), &current.config, &name);
         let security = tasks::spawn_blocking(load).await.or(Err(Fault::Stopped))?;
         let security = security.map_err(|why| Fault::Option(why.message))?;

@@ -46,11 +46,13 @@ pub(super) async fn warn_of_controller_without_authorizer(controller: Controller
 }
 
 fn listener_hints(config: &BrokerConfig) -> Vec<String> {
-    let (endpoints, mut hints) = (&config.endpoints, Vec::new());
+    let endpoints = &config.endpoints;
+    let mut hints = Vec::new();
     let own = endpoints.listeners.iter().chain(&endpoints.controllers);
     let own: Vec<&String> = own.map(|it| &it.listener).collect();
     for name in &own {
-        let (named, actual) = (SecurityProtocol::from_name(name), endpoints.protocol(name));
+        let named = SecurityProtocol::from_name(name);
+        let actual = endpoints.protocol(name);
         let lacks = |uses: fn(SecurityProtocol) -> bool| {
             named.is_some_and(uses) && !actual.is_some_and(uses)
         };

@@ -52,7 +52,10 @@ pub(super) fn quorum_settings(
             .map(|(host, port)| address(host, port))
             .collect(),
         is_controller: config.roles.controller,
-        listeners_without_host: (config.endpoints.advertised_controllers.iter())
+        listeners_without_host: config
+            .endpoints
+            .advertised_controllers
+            .iter()
             .filter(|it| it.is_wildcard())
             .map(|it| it.listener.clone())
             .collect(),

@@ -25,7 +25,8 @@ pub(super) fn warn_of_shared_addresses(
             continue;
         }
         for endpoint in &own.endpoints {
-            let (host, port) = (&endpoint.host, endpoint.port);
+            let host = &endpoint.host;
+            let port = endpoint.port;
             let mut theirs = other.endpoints.iter();
             if theirs.any(|it| it.port == port && it.host.eq_ignore_ascii_case(host)) {
                 warn!(

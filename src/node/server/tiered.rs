@@ -38,8 +38,11 @@ pub(super) async fn create(
     let Some(location) = node.options.startup_config().remote_store() else {
         return Ok(None);
     };
-    let (options, opened) = (node.options.clone(), location.clone());
-    let own = (advertised.iter()).find(|it| it.name == brokers.listener_name());
+    let options = node.options.clone();
+    let opened = location.clone();
+    let own = advertised
+        .iter()
+        .find(|it| it.name == brokers.listener_name());
     let host = own.map(|it| it.host.clone()).unwrap_or_default();
     let directory = node.quorum.data_directory().to_owned();
     let open = move || {
@@ -69,7 +72,8 @@ pub(super) async fn create(
         create_list: Box::new(move || {
             let creator = creator.clone();
             Box::pin(async move {
-                let ((node, controller), name) = (&*creator, REMOTE_LOG_METADATA_TOPIC);
+                let (node, controller) = &*creator;
+                let name = REMOTE_LOG_METADATA_TOPIC;
                 let created = auto_creation::create_internal_topic(node, controller, name).await;
                 created.map_err(|refusal| {
                     let why = refusal

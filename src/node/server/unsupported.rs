@@ -32,7 +32,8 @@ pub(super) fn warn_of_cordoning_below_its_level(config: &BrokerConfig, image: &M
 /// The first controller of a cluster stores its `min.insync.replicas` in the metadata, as in Kafka.
 /// An operator who raises the option in the file later would rely on a guarantee that does not hold.
 pub(super) fn warn_of_overridden_min_isr(config: &BrokerConfig, image: &MetadataImage) {
-    let (name, own) = ("min.insync.replicas", config.min_insync_replicas);
+    let name = "min.insync.replicas";
+    let own = config.min_insync_replicas;
     let stored = image.configs.option_value(&Resource::all_brokers(), name);
     if let Some(stored) = stored.and_then(|it| it.parse::<i32>().ok())
         && stored < own

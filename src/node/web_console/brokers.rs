@@ -67,17 +67,21 @@ impl Brokers {
         let response = self.others.try_call(node, &message).await;
         let response = response.ok_or_else(|| self.missing_address_refusal(node))?;
         let response = response.map_err(|why| {
-            let state = match matches!(why, ClientError::Disconnected { .. }) {
-                true => "has stopped, expects TLS or a login, or is of a release without a console",
-                false => "cannot be used",
+            let state = if matches!(why, ClientError::Disconnected { .. }) {
+                "has stopped, expects TLS or a login, or is of a release without a console"
+            } else {
+                "cannot be used"
             };
             unavailable(format!("broker {node} {state}: {why}"))
         })?;
         ErrorCode::check(response.error_code).map_err(|code| {
             self.others.record_refusal(node);
-            let why = match code == ErrorCode::ClusterAuthorizationFailed {
-                true => "the principal of the node that serves this page lacks ClusterAction or Alter on the cluster".to_owned(),
-                false => String::from_utf8_lossy(&response.content).into_owned(),
+            let why = if code == ErrorCode::ClusterAuthorizationFailed {
+                "the principal of the node that serves this page lacks ClusterAction or Alter \
+                 on the cluster"
+                    .to_owned()
+            } else {
+                String::from_utf8_lossy(&response.content).into_owned()
             };
             Refusal::new(code, format!("broker {node} refuses: {why}"))
         })?;
@@ -85,9 +89,10 @@ impl Brokers {
     }
 
     fn missing_address_refusal(&self, node: NodeId) -> Refusal {
-        let why = match self.image().is_ok_and(|it| it.is_alive(node)) {
-            true => "lacks the listener of this node's inter.broker.listener.name",
-            false => "is fenced",
+        let why = if self.image().is_ok_and(|it| it.is_alive(node)) {
+            "lacks the listener of this node's inter.broker.listener.name"
+        } else {
+            "is fenced"
         };
         unavailable(format!("broker {node} {why}"))
     }

@@ -98,7 +98,8 @@ impl Console {
         caller: Caller,
         body: Bytes,
     ) -> Result<String, Failure> {
-        let (shared, needs_login) = (self.shared.clone(), self.logins.listener.needs_login);
+        let shared = self.shared.clone();
+        let needs_login = self.logins.listener.needs_login;
         let work = async move {
             let ctx = Context::new(shared, caller)?;
             let answer = match ctx.shared.brokers.role {

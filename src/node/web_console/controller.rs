@@ -97,10 +97,8 @@ async fn best_answer(
 pub(crate) fn check_brokers_are_open(brokers: &Brokers) -> Result<(), &'static str> {
     let node = brokers.node().map_err(|_| "the node has stopped")?;
     let published = node.metadata.borrow().clone();
-    let (own, open) = (
-        &node.options.startup_config().endpoints,
-        SecurityProtocol::Plaintext,
-    );
+    let own = &node.options.startup_config().endpoints;
+    let open = SecurityProtocol::Plaintext;
     let registered = published.image.brokers.sorted();
     let mut endpoints = registered.iter().flat_map(|it| &it.endpoints);
     if endpoints.any(|it| it.security_protocol != open.id()) {
@@ -116,9 +114,10 @@ pub(crate) fn check_brokers_are_open(brokers: &Brokers) -> Result<(), &'static s
              of a broker, or give the own listener SASL or ssl.client.auth=required",
         );
     }
-    match node.quorum.is_caught_up(&published) {
-        true => Ok(()),
-        false => Err("this controller waits for the metadata, and so for the other controllers"),
+    if node.quorum.is_caught_up(&published) {
+        Ok(())
+    } else {
+        Err("this controller waits for the metadata, and so for the other controllers")
     }
 }
 

@@ -85,7 +85,8 @@ impl Samples {
             ended: clock::now(),
             scope,
         });
-        (self.most_groups).fetch_max(sample.sample.listed_groups.len(), Ordering::Relaxed);
+        self.most_groups
+            .fetch_max(sample.sample.listed_groups.len(), Ordering::Relaxed);
         // Only the broker behind the bootstrap address is checked for the newest metadata.
         if matches!(brokers.role, Role::Controller(_)) && state.sampler.has_left_bootstrap() {
             self.forget(caller);

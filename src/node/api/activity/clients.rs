@@ -27,7 +27,8 @@ struct Row<'a> {
 /// The clients with their libraries. Without Describe on the cluster, only those of the user.
 pub(crate) fn clients(ctx: &RequestContext) -> Value {
     start(&ctx.broker);
-    let (sessions, is_restricted) = (ctx.node.activity.sessions(), is_restricted(ctx));
+    let sessions = ctx.node.activity.sessions();
+    let is_restricted = is_restricted(ctx);
     let mut rows = BTreeMap::<_, (usize, i64)>::new();
     for (session, opened_ms) in &sessions {
         if is_node(session) || (is_restricted && session.principal != ctx.session.principal) {

@@ -22,15 +22,22 @@ const WITH_OPEN_MESSAGE: &[ErrorCode] = &[
 /// The refusals, newest first. Without Describe on the cluster, only those of the user.
 pub(crate) fn refusals(ctx: &RequestContext) -> Value {
     start(&ctx.broker);
-    let (activity, is_restricted) = (&ctx.node.activity, is_restricted(ctx));
+    let activity = &ctx.node.activity;
+    let is_restricted = is_restricted(ctx);
     let mut entries = activity.refusals();
     entries.retain(
         |RefusalEntry {
              client, refused, ..
          }| {
             (!is_restricted || client.principal.as_ref() == Some(&ctx.session.principal))
-                && (refused.topic.iter()).all(|name| may_see(ctx, name, Resource::Topic))
-                && (refused.group.iter()).all(|name| may_see(ctx, name, Resource::Group))
+                && refused
+                    .topic
+                    .iter()
+                    .all(|name| may_see(ctx, name, Resource::Topic))
+                && refused
+                    .group
+                    .iter()
+                    .all(|name| may_see(ctx, name, Resource::Group))
         },
     );
     let listed = entries.iter().map(|entry| {

@@ -59,9 +59,10 @@ impl RequestWatcher {
     /// Returns `None` unless the broker records its activity, and for the requests of nodes.
     #[inline]
     pub(crate) fn begin(ctx: &NodeContext) -> Option<Box<Self>> {
-        match ctx.node.activity.is_recording() {
-            true => Self::of_client(ctx),
-            false => None,
+        if ctx.node.activity.is_recording() {
+            Self::of_client(ctx)
+        } else {
+            None
         }
     }
 

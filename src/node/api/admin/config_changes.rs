@@ -75,9 +75,10 @@ macro_rules! handlers {
             let forwarded = $request::default()
                 .with_resources(remaining.map(|(it, _)| it.clone()).collect())
                 .with_validate_only(request.validate_only);
-            let responses = match forwarded.resources.is_empty() {
-                true => Vec::new(),
-                false => ctx.forward(&forwarded, ctx.version).await?.responses,
+            let responses = if forwarded.resources.is_empty() {
+                Vec::new()
+            } else {
+                ctx.forward(&forwarded, ctx.version).await?.responses
             };
             let decided = responses.into_iter().filter_map(|it| {
                 let kind = ResourceType::from_code(it.resource_type)?;
@@ -108,9 +109,10 @@ macro_rules! handlers {
                 is_forwarded: !matches!(ctx.origin, RequestOrigin::Connection),
                 validate_only: request.validate_only,
             };
-            let decided = match event.resources.is_empty() {
-                true => Vec::new(),
-                false => ctx.send_to_controller(event).await?,
+            let decided = if event.resources.is_empty() {
+                Vec::new()
+            } else {
+                ctx.send_to_controller(event).await?
             };
             let outcomes = merge_outcomes(&checked.keys, checked.outcomes, decided);
             Ok($create(&request, outcomes).into())

@@ -52,17 +52,20 @@ pub(crate) async fn describe(
     if request.resources.iter().any(|it| kind_of(it).is_none()) {
         return Err(ErrorCode::InvalidRequest.into());
     }
-    let (options, limits) = (ctx.node.options.current(), &ctx.node.budgets.limits);
+    let options = ctx.node.options.current();
+    let limits = &ctx.node.budgets.limits;
     let mut listing = Listing::new(&ctx);
     listing
         .expect(request.resources.len() * RESOURCE_BYTES)
         .await;
-    let (mut seen, mut topics) = (HashSet::new(), HashSet::new());
+    let mut seen = HashSet::new();
+    let mut topics = HashSet::new();
     let mut entries_left = limits.one_request / ENTRY_BYTES;
     // The rest is for the refusals.
     let mut bytes_left = limits.one_listing / 8 * 7;
     for resource in &request.resources {
-        let (name, keys) = (&resource.resource_name, &resource.configuration_keys);
+        let name = &resource.resource_name;
+        let keys = &resource.configuration_keys;
         // Duplicates in a request are described once, since a description is much larger than a name.
         if !seen.insert((resource.resource_type, name, keys)) {
             continue;
@@ -126,7 +129,8 @@ fn describe_resource(
     let resource = Resource::new(kind, name);
     authorize_options(ctx, Operation::DescribeConfigs, &resource)?;
     let own = own_options(ctx, &resource);
-    let (layers, config) = (&options.layers, &options.config);
+    let layers = &options.layers;
+    let config = &options.config;
     let release = ctx.image().features.release();
     let all = match kind {
         ResourceType::Topic => {

@@ -16,13 +16,12 @@ pub(super) async fn check_listeners(
     ctx: &NodeContext,
     next: Arc<BrokerConfig>,
 ) -> Result<(), Refusal> {
-    let (options, tls) = (ctx.node.options.clone(), ctx.node.tls.clone());
+    let options = ctx.node.options.clone();
+    let tls = ctx.node.tls.clone();
     let current = options.current();
     listener_changes::check(options.startup_config(), &current.config, &next).map_err(refusal)?;
-    let (old, mut added) = (
-        &current.config.endpoints.listeners,
-        next.endpoints.listeners.clone(),
-    );
+    let old = &current.config.endpoints.listeners;
+    let mut added = next.endpoints.listeners.clone();
     added.retain(|new| old.iter().all(|it| it.listener != new.listener));
     if added.is_empty() && tls.is_empty() {
         return Ok(());

@@ -181,7 +181,8 @@ pub(crate) async fn alter(
 ) -> Result<Reply<AlterReplicaLogDirsResponse>, Refusal> {
     ctx.authorize(Operation::Alter, Resource::Cluster)?;
     let moves = requested_moves(&request);
-    let (replicas, requester) = (ctx.broker.replicas.clone(), ctx.requester());
+    let replicas = ctx.broker.replicas.clone();
+    let requester = ctx.requester();
     let work = tasks::spawn_blocking(move || {
         let altered = replicas.alter_replica_log_dirs(&moves);
         let accepted = moves.iter().zip(&altered).filter(|(_, it)| it.is_ok());

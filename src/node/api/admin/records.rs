@@ -61,7 +61,8 @@ pub(crate) async fn delete(
     let timeout_ms = u64::try_from(request.timeout_ms).unwrap_or(0);
     let deadline = clock::now() + Duration::from_millis(timeout_ms);
     // All deletions start before the first wait for followers.
-    let (mut started, mut changes) = (Vec::with_capacity(wanted.len()), Vec::new());
+    let mut started = Vec::with_capacity(wanted.len());
+    let mut changes = Vec::new();
     for (topic, offsets) in wanted {
         let mut partitions = Vec::with_capacity(offsets.len());
         let allowed = ctx.authorize(Operation::Delete, acl::Resource::Topic(topic));

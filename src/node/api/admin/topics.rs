@@ -127,9 +127,10 @@ pub(crate) async fn create(
         quota: quota.clone(),
         validate_only: request.validate_only,
     };
-    let results = match controller_request.topics.is_empty() {
-        true => Vec::new(),
-        false => ctx.send_to_controller(controller_request).await?,
+    let results = if controller_request.topics.is_empty() {
+        Vec::new()
+    } else {
+        ctx.send_to_controller(controller_request).await?
     };
     let topics = results.into_iter().map(|(name, result)| match result {
         Ok(created) => created_topic_result(&ctx, &name, &created),
@@ -260,9 +261,10 @@ pub(crate) async fn delete(
     if occurring_once(named).any(|(name, id)| name.is_some() != id.is_some()) {
         check_timeout(request.timeout_ms)?;
     }
-    let (topics, refused) = match ctx.may_on_all_topics(Operation::Delete)? {
-        true => (topics, Vec::new()),
-        false => authorize_deletions(&ctx, topics).await,
+    let (topics, refused) = if ctx.may_on_all_topics(Operation::Delete)? {
+        (topics, Vec::new())
+    } else {
+        authorize_deletions(&ctx, topics).await
     };
     let is_missing = |it: &DeleteTopicResult| {
         let error = it.result.as_ref().err();
@@ -274,9 +276,10 @@ pub(crate) async fn delete(
         quota: quota.clone(),
     };
     // Only the active controller may report that a topic is missing.
-    let results = match controller_request.topics.is_empty() && !refused.iter().any(is_missing) {
-        true => Vec::new(),
-        false => ctx.send_to_controller(controller_request).await?,
+    let results = if controller_request.topics.is_empty() && !refused.iter().any(is_missing) {
+        Vec::new()
+    } else {
+        ctx.send_to_controller(controller_request).await?
     };
     let results = results.into_iter().chain(refused);
     let results = results.map(|result| deletion_result(ctx.version, result));
@@ -297,7 +300,8 @@ async fn authorize_deletions(
     wait_until_applied(&ctx.node.metadata, committed).await;
     let image = ctx.node.metadata.borrow().image.clone();
     let once: HashSet<TopicNameOrId> = occurring_once(topics.iter().cloned()).collect();
-    let (mut allowed, mut refused) = (Vec::new(), Vec::new());
+    let mut allowed = Vec::new();
+    let mut refused = Vec::new();
     for topic in topics {
         match refused_deletion(ctx, &image, &topic).filter(|_| once.contains(&topic)) {
             Some((name, code)) => refused.push(DeleteTopicResult {
@@ -325,14 +329,16 @@ fn refused_deletion(
         },
         (Some(_), Some(_)) | (None, None) => return None,
     };
-    let (is_visible, is_by_name) = (ctx.visible(Resource::Topic(name)), topic.name.is_some());
+    let is_visible = ctx.visible(Resource::Topic(name));
+    let is_by_name = topic.name.is_some();
     let may = |operation| ctx.may(operation, Resource::Topic(name));
     if may(Operation::Delete) && (!is_by_name || may(Operation::Describe)) {
         return None;
     }
-    let code = match is_visible && image.topics.topic_by_name(name).is_none() {
-        true => ErrorCode::UnknownTopicOrPartition,
-        false => ErrorCode::TopicAuthorizationFailed,
+    let code = if is_visible && image.topics.topic_by_name(name).is_none() {
+        ErrorCode::UnknownTopicOrPartition
+    } else {
+        ErrorCode::TopicAuthorizationFailed
     };
     Some(((is_by_name || is_visible).then(|| name.to_owned()), code))
 }
@@ -429,9 +435,10 @@ pub(crate) async fn create_partitions(
         quota: quota.clone(),
         validate_only: request.validate_only,
     };
-    let mut results = match controller_request.topics.is_empty() {
-        true => Vec::new(),
-        false => ctx.send_to_controller(controller_request).await?,
+    let mut results = if controller_request.topics.is_empty() {
+        Vec::new()
+    } else {
+        ctx.send_to_controller(controller_request).await?
     };
     let denied = || Err(ErrorCode::TopicAuthorizationFailed.into());
     let refused = refused.into_iter();

@@ -113,11 +113,14 @@ pub(crate) async fn metadata(
             if is_allowed && config.auto_create_topics_enable {
                 refused = create_missing_topics(&ctx, &names).await;
             }
-            let topics = names.into_iter().map(|name| match refused.contains(name) {
-                true => Err(refused_name(name)
-                    .with_is_internal(is_coordinator_topic(name))
-                    .into()),
-                false => by_name(&ctx, name),
+            let topics = names.into_iter().map(|name| {
+                if refused.contains(name) {
+                    Err(refused_name(name)
+                        .with_is_internal(is_coordinator_topic(name))
+                        .into())
+                } else {
+                    by_name(&ctx, name)
+                }
             });
             topics.collect()
         }
@@ -161,7 +164,9 @@ type FoundTopic<'a> = Result<&'a Topic, Box<MetadataResponseTopic>>;
 
 /// The size of its encoding with three replicas.
 fn usual_bytes(found: &FoundTopic<'_>) -> usize {
-    32 + (found.as_ref()).map_or(0, |it| it.name.len() + 42 * it.partitions.len())
+    32 + found
+        .as_ref()
+        .map_or(0, |it| it.name.len() + 42 * it.partitions.len())
 }
 
 /// Gives `ctx` the metadata after the fencing of a leader that was just lost. If that needs a wait,
@@ -172,7 +177,8 @@ async fn wait_for_expected_election(ctx: &mut RequestContext) -> Vec<MetadataRes
     let Some(fencing) = expected.filter(|it| !it.is_in(ctx.image())) else {
         return Vec::new();
     };
-    let (brokers, mut images) = (alive_brokers(ctx), ctx.node.metadata.clone());
+    let brokers = alive_brokers(ctx);
+    let mut images = ctx.node.metadata.clone();
     let fenced = images.wait_for(|it| fencing.is_in(&it.image));
     if let Ok(Ok(latest)) = Box::pin(clock::timeout(fencing.deadline - now, fenced)).await {
         ctx.common.metadata = WorkerRef::new(latest.clone());
@@ -323,9 +329,11 @@ fn alive_brokers(ctx: &RequestContext) -> Vec<MetadataResponseBroker> {
     let rack_known = ctx.version >= 1;
     let addresses = ctx.alive_addresses().into_iter().map(|node: NodeAddress| {
         if node.id == ctx.node.node_id {
-            let (broker, session) = (&ctx.broker, &ctx.session);
+            let broker = &ctx.broker;
+            let session = &ctx.session;
             let hints = &broker.reachability;
-            let (activity, tasks) = (&ctx.node.activity, &ctx.node.shutdown);
+            let activity = &ctx.node.activity;
+            let tasks = &ctx.node.shutdown;
             reachability::address_sent(hints, session, &node.host, node.port, activity, tasks);
         }
         MetadataResponseBroker::default()
@@ -536,7 +544,8 @@ fn wrong_endpoint_type(ctx: &NodeContext, requested_type: i8) -> DescribeCluster
     let own = endpoint_type(ctx.session.kind);
     let (code, message) = match requested_type {
         ENDPOINT_BROKER | ENDPOINT_CONTROLLER => {
-            let (own, wanted) = (endpoint_name(own), endpoint_name(requested_type));
+            let own = endpoint_name(own);
+            let wanted = endpoint_name(requested_type);
             let message = format!(
                 "The request was sent to an endpoint of type {own}, but we wanted an endpoint of \
                  type {wanted}"

@@ -96,11 +96,9 @@ async fn read_log(
     request: &FetchRequest,
     wanted: &FetchPartition,
 ) -> Result<PartitionData, ErrorCode> {
-    let (offset, last_epoch, epoch) = (
-        wanted.fetch_offset,
-        wanted.last_fetched_epoch,
-        wanted.current_leader_epoch,
-    );
+    let offset = wanted.fetch_offset;
+    let last_epoch = wanted.last_fetched_epoch;
+    let epoch = wanted.current_leader_epoch;
     let wait = u64::try_from(request.max_wait_ms).map_err(|_| ErrorCode::InvalidRequest)?;
     if offset < 0 || !(0..=epoch).contains(&last_epoch) {
         return Err(ErrorCode::InvalidRequest);
@@ -110,11 +108,13 @@ async fn read_log(
     let sender = NodeId(request.replica_id.0.max(request.replica_state.replica_id.0));
     let directory = DirectoryId(wanted.replica_directory_id.into());
     let is_controller = wanted.unknown_tagged_fields.contains_key(&tags::LEADER_LOG);
-    let (bytes_max, wait) = (request.max_bytes, Duration::from_millis(wait));
+    let bytes_max = request.max_bytes;
+    let wait = Duration::from_millis(wait);
     if !is_controller && quorum.is_kafka_voter(sender, directory) {
         return read_log_for_voter(ctx, sender, wanted, bytes_max, wait).await;
     }
-    let (mut leadership, mut committed) = (quorum.leadership(), quorum.high_watermark());
+    let mut leadership = quorum.leadership();
+    let mut committed = quorum.high_watermark();
     check_leader(ctx, epoch)?;
     quorum.record_observer(sender, directory, offset);
     if last_epoch == epoch {
@@ -152,12 +152,12 @@ async fn read_log_for_voter(
     bytes_max: i32,
     wait: Duration,
 ) -> Result<PartitionData, ErrorCode> {
-    let (quorum, epoch) = (&ctx.node.quorum, wanted.current_leader_epoch);
-    let (mut leadership, mut committed) = (quorum.leadership(), quorum.high_watermark());
-    let (mut log_end, end) = (
-        quorum.log_end(),
-        (wanted.fetch_offset, wanted.last_fetched_epoch),
-    );
+    let quorum = &ctx.node.quorum;
+    let epoch = wanted.current_leader_epoch;
+    let mut leadership = quorum.leadership();
+    let mut committed = quorum.high_watermark();
+    let mut log_end = quorum.log_end();
+    let end = (wanted.fetch_offset, wanted.last_fetched_epoch);
     check_elected(ctx, epoch)?;
     let read = move |quorum: &QuorumView| {
         Ok((
@@ -185,7 +185,8 @@ async fn read_log_for_voter(
         (fetched, log_start_offset) = read_from_disk(ctx, read).await?;
     }
     // The offset of a later leader could cover records that differ from those of the voter.
-    let (was_active, offset) = (is_active(), *committed.borrow());
+    let was_active = is_active();
+    let offset = *committed.borrow();
     let high_watermark = if was_active && is_active() {
         offset
     } else {
@@ -221,9 +222,10 @@ pub(crate) async fn fetch_snapshot(
     check_sender(&ctx, request.cluster_id.as_ref())?;
     let topic = only(&request.topics)?;
     let wanted = only(&topic.partitions)?;
-    let read = match topic.name.as_str() == CLUSTER_METADATA_TOPIC && wanted.partition == 0 {
-        true => read_snapshot(&ctx, wanted, request.max_bytes).await,
-        false => Err(ErrorCode::UnknownTopicOrPartition),
+    let read = if topic.name.as_str() == CLUSTER_METADATA_TOPIC && wanted.partition == 0 {
+        read_snapshot(&ctx, wanted, request.max_bytes).await
+    } else {
+        Err(ErrorCode::UnknownTopicOrPartition)
     };
     let mut partition =
         snapshot_response::PartitionSnapshot::default().with_index(wanted.partition);
@@ -292,7 +294,8 @@ pub(crate) async fn voter_message(
     request: Arc<VoterMessageRequest>,
 ) -> Result<Reply<PrivateResponse>, Refusal> {
     private::admit(&ctx, &[])?;
-    let (peer, connection) = (ctx.session.peer, ctx.session.end.watch());
+    let peer = ctx.session.peer;
+    let connection = ctx.session.end.watch();
     let quorum = &ctx.node.quorum;
     let response = quorum.handle_voter_request(request.0.clone(), peer, connection);
     let content = response
@@ -307,17 +310,19 @@ pub(crate) async fn voter_message(
 
 fn check_sender(ctx: &ControllerContext, cluster_id: Option<&StrBytes>) -> Result<(), Refusal> {
     ctx.authorize_node()?;
-    match cluster_id.is_none_or(|id| id.as_str() == ctx.node.cluster_id) {
-        true => Ok(()),
-        false => Err(ErrorCode::InconsistentClusterId.into()),
+    if cluster_id.is_none_or(|id| id.as_str() == ctx.node.cluster_id) {
+        Ok(())
+    } else {
+        Err(ErrorCode::InconsistentClusterId.into())
     }
 }
 
 /// Like [`check_leader`], but also accepts a leader before its first commit.
 fn check_elected(ctx: &ControllerContext, epoch: i32) -> Result<(), ErrorCode> {
-    match ctx.node.quorum.is_elected_in(epoch) {
-        true => Ok(()),
-        false => check_leader(ctx, epoch),
+    if ctx.node.quorum.is_elected_in(epoch) {
+        Ok(())
+    } else {
+        check_leader(ctx, epoch)
     }
 }
 
@@ -338,7 +343,8 @@ fn current_leader(
     ctx: &ControllerContext,
     served: Option<i32>,
 ) -> (BrokerId, i32, Option<(StrBytes, u16)>) {
-    let (quorum, this_node) = (&ctx.node.quorum, ctx.node.node_id);
+    let quorum = &ctx.node.quorum;
+    let this_node = ctx.node.node_id;
     let leader = quorum.leader_on(&ctx.session.listener);
     let leader = leader.filter(|it| served.is_none_or(|epoch| it.epoch.0 == epoch));
     let (id, epoch, address) = match (leader, served) {

@@ -80,7 +80,8 @@ pub(crate) async fn register_broker(
     if let Err(refusal) = &epoch
         && ![ErrorCode::NotController, ErrorCode::StaleBrokerEpoch].contains(&refusal.code)
     {
-        let (listener, peer) = (&ctx.session.listener, ctx.session.peer);
+        let listener = &ctx.session.listener;
+        let peer = ctx.session.peer;
         warn!(%listener, %peer, broker = broker_id.0, %refusal, "the registration of a broker is refused");
     }
     Ok(BrokerRegistrationResponse::default()

@@ -88,7 +88,8 @@ pub fn execute(
     task: Task,
 ) -> BoxFuture<'static, Result<Bytes, Refusal>> {
     let common = context(broker.node.clone(), ListenerKind::Broker, caller);
-    let (broker, caller) = (WorkerRef::new(broker), caller.clone());
+    let broker = WorkerRef::new(broker);
+    let caller = caller.clone();
     let ctx = RequestContext { broker, common };
     Box::pin(async move {
         let sessions = || ctx.node.console_sessions.get()?.upgrade();
@@ -182,9 +183,10 @@ pub struct Permissions(NodeContext);
 impl Permissions {
     pub fn new(node: Arc<NodeServices>, caller: &Caller) -> Self {
         // A controller runs before it has loaded the ACLs, and then allows only super users.
-        let kind = match node.options.startup_config().roles.broker {
-            true => ListenerKind::Broker,
-            false => ListenerKind::Controller,
+        let kind = if node.options.startup_config().roles.broker {
+            ListenerKind::Broker
+        } else {
+            ListenerKind::Controller
         };
         Self(context(node, kind, caller))
     }
@@ -234,7 +236,8 @@ async fn execute_request(
     ctx: RequestContext,
     frame: Bytes,
 ) -> Result<Bytes, Refusal> {
-    let (session, node) = (ctx.session.clone(), ctx.node.clone());
+    let session = ctx.session.clone();
+    let node = ctx.node.clone();
     let reply = call_broker_without_connection(apis, ctx, frame);
     let chunks = response_chunks(reply).await.map_err(invalid_request)?;
     // There is no connection that could pause, so the response waits.
@@ -297,7 +300,8 @@ fn read_frame(chunks: &Chunks, size: usize) -> Option<Vec<u8>> {
             Chunk::Bytes(bytes) => frame.extend_from_slice(bytes),
             Chunk::File(slice) => {
                 for done in (0..chunk.len()).step_by(PART_BYTES) {
-                    let (start, position) = (frame.len(), slice.position + done as u64);
+                    let start = frame.len();
+                    let position = slice.position + done as u64;
                     frame.resize(start + PART_BYTES.min(chunk.len() - done), 0);
                     slice
                         .file

@@ -57,7 +57,8 @@ pub fn encode(node: NodeId, caller: &Caller, task: &Task) -> ConsoleMessageReque
             (7, &offset[..])
         }
     };
-    let (mut out, principal) = (BytesMut::new(), &caller.principal);
+    let mut out = BytesMut::new();
+    let principal = &caller.principal;
     out.put_i32(node.0);
     for text in [principal.kind(), principal.name(), &caller.host.to_string()] {
         out.put_u64(text.len() as u64);
@@ -77,7 +78,8 @@ pub(super) fn decode(mut message: Bytes) -> Option<(NodeId, Caller, Task)> {
         message.advance(len);
         text
     };
-    let (mut principal, host) = (Principal::new(text()?, text()?), text()?);
+    let mut principal = Principal::new(text()?, text()?);
+    let host = text()?;
     if message.try_get_u8().ok()? != 0 {
         principal = principal.authenticated_by_token();
     }

@@ -122,7 +122,8 @@ pub(crate) async fn list_offsets(
                     let find =
                         || find_offset(&ctx, name, it, isolation, request.replica_id.0, deadline);
                     if may_search_store(&ctx, name, it) {
-                        let (place, search) = ((response.topics.len(), partitions.len()), find());
+                        let place = (response.topics.len(), partitions.len());
+                        let search = find();
                         remote_searches.push(search.map(move |found| (place, found)).boxed());
                         // The result of the search replaces this below.
                         Ok(NO_OFFSET)
@@ -162,7 +163,8 @@ pub(crate) async fn list_offsets(
 /// Whether a lookup may wait for remote storage. Those of a request run together (KIP-1075).
 fn may_search_store(ctx: &RequestContext, topic: &str, requested: &ListOffsetsPartition) -> bool {
     matches!(requested.timestamp, MAX_TIMESTAMP | 0..)
-        && (ctx.hosted_partition(topic, requested.partition_index))
+        && ctx
+            .hosted_partition(topic, requested.partition_index)
             .is_ok_and(|it| it.reader().has_remote_part())
 }
 
@@ -170,7 +172,13 @@ fn may_search_store(ctx: &RequestContext, topic: &str, requested: &ListOffsetsPa
 fn remote_deadline(ctx: &RequestContext, timeout_ms: i32) -> Instant {
     let timeout_ms = match timeout_ms {
         1.. if ctx.version >= 10 => timeout_ms.into(),
-        _ => (ctx.node.options.current().config).remote_list_offsets_request_timeout_ms,
+        _ => {
+            ctx.node
+                .options
+                .current()
+                .config
+                .remote_list_offsets_request_timeout_ms
+        }
     };
     clock::now() + Duration::from_millis(timeout_ms.unsigned_abs().min(u32::MAX.into()))
 }

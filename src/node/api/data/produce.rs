@@ -126,9 +126,12 @@ fn record_result(
     data: &PartitionProduceData,
     result: ErrorCode,
 ) {
-    let topic = found.map_err(|_| match carries_topic_ids(ctx.version) {
-        true => RequestedTopic::Id(topic.topic_id),
-        false => RequestedTopic::Name(&topic.name),
+    let topic = found.map_err(|_| {
+        if carries_topic_ids(ctx.version) {
+            RequestedTopic::Id(topic.topic_id)
+        } else {
+            RequestedTopic::Name(&topic.name)
+        }
     });
     let records = data.records.as_deref().unwrap_or_default();
     produce_order::record(ctx, topic, data.index, records, result);
@@ -204,7 +207,8 @@ async fn verify_batches(
     transactional_id: &str,
     request: &ProduceRequest,
 ) -> Result<Verifications, Refusal> {
-    let (mut sender, mut written) = (None, BTreeMap::new());
+    let mut sender = None;
+    let mut written = BTreeMap::new();
     for topic in &request.topic_data {
         // The denial is logged when the topic gets its result.
         let is_writable =
@@ -256,9 +260,10 @@ fn unverified(transaction: &WritingTransaction<'_>, code: ErrorCode) -> Refusal 
             format!("{text} Underlying error: {}", code.name()),
         );
     }
-    match code == ErrorCode::InvalidTxnState {
-        true => Refusal::new(code, "Partition was not added to the transaction"),
-        false => code.into(),
+    if code == ErrorCode::InvalidTxnState {
+        Refusal::new(code, "Partition was not added to the transaction")
+    } else {
+        code.into()
     }
 }
 
@@ -295,13 +300,14 @@ async fn append_batch(
         role = partition.check_leader(-1);
     }
     let leader_epoch = role?.leader_epoch;
-    let verification = match header.is_transactional() && header.has_producer_id() {
+    let verification = if header.is_transactional() && header.has_producer_id() {
         // A partition that has arrived on this broker during the verification has no result.
-        true => verifications
+        verifications
             .get(&(found.id, data.index))
             .ok_or(ErrorCode::NotLeaderOrFollower)?
-            .clone()?,
-        false => TransactionVerification::NotRequired,
+            .clone()?
+    } else {
+        TransactionVerification::NotRequired
     };
     let append =
         partition.append_metered(records, verification, request.acks == -1, ctx.time_meter());
@@ -328,7 +334,8 @@ async fn admit_producer(
 }
 
 async fn wait_for_election(ctx: &RequestContext, partition: &Partition, received: Instant) {
-    let (waits, deadline) = (&ctx.session.election_waits, received + ELECTION_WAIT_MAX);
+    let waits = &ctx.session.election_waits;
+    let deadline = received + ELECTION_WAIT_MAX;
     if !waits.are_allowed(received) {
         return;
     }

@@ -206,7 +206,8 @@ impl Outcomes {
         received: impl FnOnce() -> Instant,
         timeout_ms: i32,
     ) -> Reply<ProduceResponseFrame> {
-        let (mut response, pending) = (self.response, self.pending);
+        let mut response = self.response;
+        let pending = self.pending;
         if self.acks == 0 {
             return finish_without_response(ctx, &response);
         }
@@ -219,7 +220,8 @@ impl Outcomes {
             topic.name = topic_name(&topic.name);
         }
         let timeout = Duration::from_millis(u64::try_from(timeout_ms).unwrap_or(0));
-        let (ctx, deadline) = (ctx.clone(), received() + timeout);
+        let ctx = ctx.clone();
+        let deadline = received() + timeout;
         Reply::Pending(Box::pin(async move {
             for ((topic, place), commit) in pending {
                 if let Err(fault) = commit.wait(ctx.node.shutdown.sleep_until(deadline)).await {
@@ -284,10 +286,12 @@ impl PendingCommit {
     }
 
     async fn wait(self, timeout: impl Future<Output = ()>) -> Result<(), PartitionFault> {
-        let (partition, end) = (self.partition, self.end_offset);
-        match self.for_all_replicas {
-            true => commit::wait_until_committed_by(partition, end, self.epoch, timeout).await,
-            false => partition.flush_if_required(end).await,
+        let partition = self.partition;
+        let end = self.end_offset;
+        if self.for_all_replicas {
+            commit::wait_until_committed_by(partition, end, self.epoch, timeout).await
+        } else {
+            partition.flush_if_required(end).await
         }
     }
 }
@@ -359,7 +363,10 @@ pub(super) fn failure_response(
 
 /// Adds the current leaders of partitions that this node does not lead (KIP-951).
 fn add_current_leaders(ctx: &RequestContext, response: &mut ProduceResponse) {
-    let mut outcomes = (response.responses.iter()).flat_map(|it| &it.partition_responses);
+    let mut outcomes = response
+        .responses
+        .iter()
+        .flat_map(|it| &it.partition_responses);
     if carries_current_leader(ctx.version) && outcomes.any(|it| it.error_code != 0) {
         refer_to_leaders(ctx, response);
     }
@@ -369,9 +376,12 @@ fn add_current_leaders(ctx: &RequestContext, response: &mut ProduceResponse) {
 fn refer_to_leaders(ctx: &RequestContext, response: &mut ProduceResponse) {
     let mut nodes = Vec::new();
     for topic in &mut response.responses {
-        let topic_id = || match carries_topic_ids(ctx.version) {
-            true => Some(TopicId(topic.topic_id.into())),
-            false => ctx.image().topics.topic_id(&topic.name),
+        let topic_id = || {
+            if carries_topic_ids(ctx.version) {
+                Some(TopicId(topic.topic_id.into()))
+            } else {
+                ctx.image().topics.topic_id(&topic.name)
+            }
         };
         for outcome in &mut topic.partition_responses {
             if outcome.error_code == ErrorCode::NotLeaderOrFollower.code()

@@ -105,7 +105,8 @@ impl<R: Injectable<Response: Response>> AnyRequest for Decoded<R> {
             },
         };
         ctx.common.amends_response = amend.is_some();
-        let (request, version) = (Arc::new(request), ctx.version);
+        let request = Arc::new(request);
+        let version = ctx.version;
         let handling = (self.handler)(ctx, request.clone());
         Box::pin(handling.map(move |handled| match handled {
             Err(refusal) => Reply::Now(erase(request.refuse(version, &refusal), amend)),

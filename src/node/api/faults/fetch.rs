@@ -53,7 +53,8 @@ impl Injectable for FetchRequest {
         }
         // An error ends the wait for records.
         self.max_wait_ms = 0;
-        let (ctx, failure) = (ctx.clone(), failure.clone());
+        let ctx = ctx.clone();
+        let failure = failure.clone();
         Injection::Partly(self, Box::new(move |frame| fail(&ctx, frame, &failure)))
     }
 }
@@ -64,9 +65,10 @@ pub(super) fn is_incremental(request: &FetchRequest) -> bool {
 }
 
 pub(super) fn can_fail(is_incremental: bool, parts: &[Part], code: ErrorCode) -> bool {
-    match SESSION_ERRORS.contains(&code) {
-        true => is_incremental,
-        false => !parts.is_empty(),
+    if SESSION_ERRORS.contains(&code) {
+        is_incremental
+    } else {
+        !parts.is_empty()
     }
 }
 
@@ -87,13 +89,15 @@ pub(super) fn fail(ctx: &RequestContext, frame: &mut FetchResponseFrame, failure
         for (data, records) in topic.partitions.iter_mut().zip(&mut records) {
             let index = data.partition_index;
             if failure.hits(&part.with_partition(index)) {
-                (*data, *records) = (failed_partition(index, failure.code), None);
+                *data = failed_partition(index, failure.code);
+                *records = None;
                 let topic = key.clone();
                 failed.insert(RequestedKey { topic, index });
             }
         }
     }
-    let (sessions, session) = (&ctx.broker.fetch_sessions, frame.response.session_id);
+    let sessions = &ctx.broker.fetch_sessions;
+    let session = frame.response.session_id;
     for partition in sessions.partitions(session) {
         if failure.hits(&part_of(&partition)) && failed.insert(partition.key.clone()) {
             let RequestedKey { topic, index } = partition.key;
@@ -116,7 +120,8 @@ pub(super) fn hold_back(
     frame: &mut FetchResponseFrame,
     is_incremental: bool,
 ) {
-    let (sessions, response) = (&ctx.broker.fetch_sessions, &mut frame.response);
+    let sessions = &ctx.broker.fetch_sessions;
+    let response = &mut frame.response;
     let unsent = response.responses.drain(..).flat_map(|topic| {
         let key = topic_key(&topic);
         topic.partitions.into_iter().map(move |data| RequestedKey {
@@ -141,9 +146,10 @@ fn part_of(partition: &RequestedPartition) -> Part {
 }
 
 fn topic_key(topic: &FetchableTopicResponse) -> TopicKey {
-    match topic.topic_id.is_nil() {
-        true => TopicKey::Name(topic.topic.as_str().into()),
-        false => TopicKey::Id(TopicId(topic.topic_id.into())),
+    if topic.topic_id.is_nil() {
+        TopicKey::Name(topic.topic.as_str().into())
+    } else {
+        TopicKey::Id(TopicId(topic.topic_id.into()))
     }
 }
 

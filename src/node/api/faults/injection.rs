@@ -103,7 +103,8 @@ pub(super) fn divide<R: Injectable + Clone>(
     ctx: &RequestContext,
     failure: &Failure,
 ) -> (R, Option<R>) {
-    let (mut rest, mut has_rest) = (request.clone(), false);
+    let mut rest = request.clone();
+    let mut has_rest = false;
     rest.retain_parts(ctx, &mut |part| {
         let is_kept = !failure.hits(&part);
         has_rest |= is_kept;

@@ -87,9 +87,12 @@ impl Interception {
         mut self,
         mut request: Box<dyn AnyRequest>,
     ) -> Result<Reply<BoxedResponse>, String> {
-        let (ctx, parts) = (&self.ctx, &self.outline.parts);
+        let ctx = &self.ctx;
+        let parts = &self.outline.parts;
         let can_fail = |code| request.can_fail(ctx, parts, code);
-        self.hit = (self.entry).take_hit(&self.outline, &mut self.seen, &can_fail);
+        self.hit = self
+            .entry
+            .take_hit(&self.outline, &mut self.seen, &can_fail);
         self.begin_effects().await?;
         if self.effects().throttle_ms > 0 {
             request.hold_back_records();
@@ -97,7 +100,8 @@ impl Interception {
         let expects_response = request.expects_response();
         let is_incremental_fetch = request.as_any().downcast_ref().map(fetch::is_incremental);
         let controls = self.entry.controls.requests.clone();
-        let (resets, mut last_reset) = (&controls.resets, None);
+        let resets = &controls.resets;
+        let mut last_reset = None;
         if matches!(self.outline.api, "Fetch" | "ShareFetch") {
             last_reset = Some(resets.finished().await);
         }
@@ -184,7 +188,9 @@ impl Interception {
         };
         if self.hit.is_none() && self.meets_newer_rules() {
             let can_fail = |code| fetch::can_fail(is_incremental, &self.outline.parts, code);
-            self.hit = (self.entry).take_hit(&self.outline, &mut self.seen, &can_fail);
+            self.hit = self
+                .entry
+                .take_hit(&self.outline, &mut self.seen, &can_fail);
             self.begin_effects().await?;
             if let Some(failure) = self.failure() {
                 fetch::fail(&self.ctx, frame, &failure);
@@ -199,7 +205,8 @@ impl Interception {
 
     /// The last fetch of a closed consumer must not use up a rule that is meant for the next one.
     fn meets_newer_rules(&self) -> bool {
-        let (controls, session) = (&self.entry.controls, &self.ctx.session);
+        let controls = &self.entry.controls;
+        let session = &self.ctx.session;
         controls.requests.faults.has_rules_after(self.seen)
             && !controls
                 .connections
@@ -233,7 +240,8 @@ impl Interception {
     }
 
     fn cause(&self, when: &str) -> String {
-        let (id, api) = (self.hit.as_ref().map_or(0, |hit| hit.id), self.outline.api);
+        let id = self.hit.as_ref().map_or(0, |hit| hit.id);
+        let api = self.outline.api;
         format!("fault {id} disconnects {when} the execution of {api}")
     }
 }

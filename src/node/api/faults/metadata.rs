@@ -57,9 +57,10 @@ impl Injectable for MetadataRequest {
     }
 
     fn can_fail(&self, ctx: &RequestContext, parts: &[Part], code: ErrorCode) -> bool {
-        match code == ErrorCode::RebootstrapRequired {
-            true => ctx.version >= WHOLE_ERROR_SINCE,
-            false => !parts.is_empty(),
+        if code == ErrorCode::RebootstrapRequired {
+            ctx.version >= WHOLE_ERROR_SINCE
+        } else {
+            !parts.is_empty()
         }
     }
 

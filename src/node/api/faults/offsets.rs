@@ -49,7 +49,8 @@ impl Injectable for OffsetFetchRequest {
         let refused = failed.refuse(ctx.version, &failure.refusal());
         // Version 1 has no place for the error of a group.
         let is_for_partitions = failure.is_for_partitions() || ctx.version < 2;
-        let (failure, group) = (failure.clone(), Part::of_group(&self.group_id));
+        let failure = failure.clone();
+        let group = Part::of_group(&self.group_id);
         let amend = move |served: &mut OffsetFetchResponse| {
             // The response is not encoded yet, so each known topic has its name in every version.
             macro_rules! fail_partitions {
@@ -59,7 +60,8 @@ impl Injectable for OffsetFetchRequest {
                         let part = $above.with_topic(&topic.name);
                         for it in &mut topic.partitions {
                             if failure.hits(&part.with_partition(it.partition_index)) {
-                                (it.committed_offset, it.committed_leader_epoch) = (-1, -1);
+                                it.committed_offset = -1;
+                                it.committed_leader_epoch = -1;
                                 it.metadata = Some(StrBytes::default());
                                 it.error_code = failure.code.code();
                                 has_failed = true;

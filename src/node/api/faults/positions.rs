@@ -278,8 +278,8 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn other_consumers_with_the_same_client_id_give_no_position() {
-        let (positions, [earlier, first, second]) =
-            (Positions::default(), [(); 3].map(|()| connect()));
+        let positions = Positions::default();
+        let [earlier, first, second] = [(); 3].map(|()| connect());
         positions.fetched(ORDERS, CLIENT, &earlier.1);
         let members = ["billing", "shipping"].map(|it| assigned(&positions, it));
         for (connection, is_known) in [
@@ -298,7 +298,8 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn a_rebalance_takes_only_the_position_in_a_revoked_partition() {
-        let (positions, (_open, connection)) = (Positions::default(), connect());
+        let positions = Positions::default();
+        let (_open, connection) = connect();
         let member = assigned(&positions, "billing");
         for kept in [&[][..], &[ORDERS]] {
             positions.looked_up(ORDERS, &connection);
@@ -322,7 +323,8 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn a_slow_listener_that_asks_for_its_lag_has_no_position() {
-        let (positions, (_open, connection)) = (Positions::default(), connect());
+        let positions = Positions::default();
+        let (_open, connection) = connect();
         let member = assigned(&positions, "billing");
         positions.used_commit(ORDERS, "billing", CLIENT);
         positions.looked_up(ORDERS, &connection);
@@ -335,7 +337,8 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn a_slow_member_gets_no_position_from_a_busy_reader_with_its_client_id() {
         for (is_in_group, seeks) in [(true, true), (true, false), (false, true), (false, false)] {
-            let (positions, [busy, own]) = (Positions::default(), [(); 2].map(|()| connect()));
+            let positions = Positions::default();
+            let [busy, own] = [(); 2].map(|()| connect());
             if is_in_group {
                 assigned(&positions, "shipping");
             }
@@ -358,7 +361,8 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn a_member_may_keep_its_position_through_a_revocation() {
-        let (positions, [other, own]) = (Positions::default(), [(); 2].map(|()| connect()));
+        let positions = Positions::default();
+        let [other, own] = [(); 2].map(|()| connect());
         for (group, connection) in [("shipping", &other), ("billing", &own)] {
             assigned(&positions, group);
             positions.fetched(ORDERS, CLIENT, &connection.1);
@@ -374,7 +378,8 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn a_member_passes_from_its_listener_to_its_position_and_its_end() {
-        let (positions, (open, connection)) = (Positions::default(), connect());
+        let positions = Positions::default();
+        let (open, connection) = connect();
         let member = assigned(&positions, "billing");
         positions.heard_from("billing", "m", &connection);
         assert_eq!(positions.of(&member, ORDERS), Position::Unknown);

@@ -93,7 +93,8 @@ impl Resets {
                             .cleared
                             .skip((id, it.partition_index), it.committed_offset);
                         if offset != it.committed_offset {
-                            (it.committed_offset, it.committed_leader_epoch) = (offset, -1);
+                            it.committed_offset = offset;
+                            it.committed_leader_epoch = -1;
                         }
                     }
                 }

@@ -131,7 +131,9 @@ impl Match {
             self.topic.as_ref().map(|_| Field::Topic),
             self.partition.map(|_| Field::Partition),
             self.group.as_ref().map(|_| Field::Group),
-            (self.transactional_id.as_ref()).map(|_| Field::TransactionalId),
+            self.transactional_id
+                .as_ref()
+                .map(|_| Field::TransactionalId),
         ];
         fields.into_iter().flatten()
     }

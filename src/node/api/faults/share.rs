@@ -78,11 +78,9 @@ impl Injectable for ShareFetchRequest {
         });
         self.forgotten_topics_data.extend(hidden);
         self.max_wait_ms = 0;
-        let (shares, group, member) = (
-            ctx.broker.shares.clone(),
-            self.group_id.clone(),
-            self.member_id.clone(),
-        );
+        let shares = ctx.broker.shares.clone();
+        let group = self.group_id.clone();
+        let member = self.member_id.clone();
         let amend = move |frame: &mut ShareFetchFrame| {
             if frame.response.error_code != 0 {
                 frame.response.error_code = code.code();
@@ -167,12 +165,15 @@ fn named(topics: &[AcknowledgeTopic]) -> Requested {
 
 fn forgotten(request: &ShareFetchRequest) -> BTreeSet<PartitionId> {
     let topics = request.forgotten_topics_data.iter();
-    (topics.flat_map(|it| it.partitions.iter().map(|index| (it.topic_id, *index)))).collect()
+    topics
+        .flat_map(|it| it.partitions.iter().map(|index| (it.topic_id, *index)))
+        .collect()
 }
 
 /// The partitions that a request names, and those that stay in its session.
 fn fetched(ctx: &RequestContext, request: &ShareFetchRequest) -> Requested {
-    let (mut requested, forgotten) = (named(&request.topics), forgotten(request));
+    let mut requested = named(&request.topics);
+    let forgotten = forgotten(request);
     let ids = request
         .group_id
         .as_deref()
@@ -204,7 +205,9 @@ fn part_of(ctx: &RequestContext, group: Option<&str>, (topic, index): PartitionI
 fn remove_partitions(topics: &mut [AcknowledgeTopic], hit: &Requested) {
     for topic in topics {
         let id = topic.topic_id;
-        (topic.partitions).retain(|it| !hit.contains_key(&(id, it.partition_index)));
+        topic
+            .partitions
+            .retain(|it| !hit.contains_key(&(id, it.partition_index)));
     }
 }
 

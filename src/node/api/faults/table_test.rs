@@ -95,7 +95,8 @@ fn a_rule_without_effects_counts_beside_the_winner() {
 
 #[test]
 fn a_second_comparison_counts_only_for_newer_rules() {
-    let (table, mut seen) = (table(), 0);
+    let table = table();
+    let mut seen = 0;
     table.add(Rule::default()).unwrap();
     assert!(table.take_hit(&commit(), &mut seen, &|_| true).is_none());
     table.add(failing(0, None)).unwrap();

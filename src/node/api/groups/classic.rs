@@ -78,7 +78,8 @@ pub(crate) async fn join(
         // Kafka returns no member id, unlike for errors of the group.
         return Ok(join_response(version, &JoinResult::refused(code, "".into())).into());
     }
-    (ctx.admit_member(&request.group_id, request.member_id.is_empty())).await?;
+    ctx.admit_member(&request.group_id, request.member_id.is_empty())
+        .await?;
     let protocols = request.protocols.iter();
     let protocols = protocols.map(|it| copy_pair(&it.name, &it.metadata));
     let group_request = JoinGroup {
@@ -99,7 +100,8 @@ pub(crate) async fn join(
         reason: request.reason.as_ref().map(to_arc_str),
     };
     Ok(Reply::PendingInOrder(Box::pin(async move {
-        let (group, member) = (group_request.group.clone(), group_request.member.clone());
+        let group = group_request.group.clone();
+        let member = group_request.member.clone();
         match unless_stopping(&ctx, ctx.broker.groups.send(&group, group_request)).await {
             Ok(joined) => join_response(version, &joined),
             Err(code) => join_response(version, &JoinResult::refused(code, member)),

@@ -63,7 +63,8 @@ pub(crate) async fn heartbeat(
     let has_texts =
         topics.is_some() || request.subscribed_topic_regex.is_some() || request.rack_id.is_some();
     if request.member_epoch >= 0 && has_texts {
-        (ctx.admit_member(&request.group_id, request.member_epoch == 0)).await?;
+        ctx.admit_member(&request.group_id, request.member_epoch == 0)
+            .await?;
     }
     let owned = request.topic_partitions.as_ref();
     let to_owned = |it: &OwnedPartitions| (TopicId(it.topic_id.into()), it.partitions.clone());

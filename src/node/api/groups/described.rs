@@ -24,9 +24,10 @@ where
     let (ids, refused) = ctx.authorize_groups(Operation::Describe, groups);
     let described = ctx.send_to_groups(&ids, request).await;
     let described = ids.into_iter().zip(described).map(|(id, described)| {
-        let described = match id.is_empty() {
-            true => Err(ErrorCode::InvalidGroupId.into()),
-            false => described.map_err(Refusal::from_code).and_then(|it| it),
+        let described = if id.is_empty() {
+            Err(ErrorCode::InvalidGroupId.into())
+        } else {
+            described.map_err(Refusal::from_code).and_then(|it| it)
         };
         (id, described)
     });

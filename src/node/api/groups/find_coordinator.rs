@@ -63,9 +63,10 @@ pub(crate) async fn find(
         KEY_TYPE_SHARE => SHARE_GROUP_STATE_TOPIC,
         _ => GROUP_METADATA_TOPIC,
     };
-    let ctx = match checked.iter().any(Result::is_ok) {
-        true => create_missing_topic(ctx, topic).await,
-        false => ctx,
+    let ctx = if checked.iter().any(Result::is_ok) {
+        create_missing_topic(ctx, topic).await
+    } else {
+        ctx
     };
     let keys = requested_keys(&request, ctx.version).zip(checked);
     let results = keys.map(|(key, checked)| {
@@ -102,16 +103,18 @@ fn check_key(ctx: &RequestContext, key_type: i8, key: &str) -> Result<(), Refusa
 
 /// The error of one key. Kafka sends it without a message if the request may have many keys.
 fn key_refusal(version: i16, code: ErrorCode) -> Refusal {
-    match carries_many_keys(version) {
-        true => Refusal::new(code, ""),
-        false => code.into(),
+    if carries_many_keys(version) {
+        Refusal::new(code, "")
+    } else {
+        code.into()
     }
 }
 
 fn requested_keys(request: &FindCoordinatorRequest, version: i16) -> slice::Iter<'_, StrBytes> {
-    match carries_many_keys(version) {
-        true => request.coordinator_keys.iter(),
-        false => slice::from_ref(&request.key).iter(),
+    if carries_many_keys(version) {
+        request.coordinator_keys.iter()
+    } else {
+        slice::from_ref(&request.key).iter()
     }
 }
 

@@ -137,7 +137,8 @@ async fn fetch_group_offsets(
 ) -> Result<Vec<(TopicId, FetchedTopic)>, ErrorCode> {
     ctx.authorize(Operation::Describe, Resource::Group(requested.group))?;
     let topics_by = TopicsBy::id_from_version(10, ctx);
-    let (mut topics, mut refused) = (Vec::new(), Vec::new());
+    let mut topics = Vec::new();
+    let mut refused = Vec::new();
     for topic in requested.topics.into_iter().flatten() {
         match topics_by.authorized_topic(ctx, Operation::Describe, (&topic.name, topic.topic_id)) {
             Ok(found) => topics.push(RequestedTopic {

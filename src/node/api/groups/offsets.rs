@@ -91,9 +91,10 @@ pub(crate) enum TopicsBy {
 impl TopicsBy {
     /// For a request that has ids from version `first` on.
     pub(crate) fn id_from_version(first: i16, ctx: &RequestContext) -> Self {
-        match ctx.version >= first {
-            true => Self::Id,
-            false => Self::Name,
+        if ctx.version >= first {
+            Self::Id
+        } else {
+            Self::Name
         }
     }
 

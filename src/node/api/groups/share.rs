@@ -37,9 +37,10 @@ const MEMBER_ID_LENGTH_MAX: usize = 36;
 
 /// Refuses a request while share groups are disabled.
 pub(super) fn check_enabled(ctx: &RequestContext) -> Result<(), ErrorCode> {
-    match serves_share_groups(ctx.image(), ctx.node.options.startup_config()) {
-        true => Ok(()),
-        false => Err(ErrorCode::UnsupportedVersion),
+    if serves_share_groups(ctx.image(), ctx.node.options.startup_config()) {
+        Ok(())
+    } else {
+        Err(ErrorCode::UnsupportedVersion)
     }
 }
 
@@ -69,7 +70,8 @@ pub(crate) async fn heartbeat(
         ctx.authorize(Operation::Describe, Resource::Topic(topic))?;
     }
     if request.member_epoch >= 0 && (topics.is_some() || request.rack_id.is_some()) {
-        (ctx.admit_member(&request.group_id, request.member_epoch == 0)).await?;
+        ctx.admit_member(&request.group_id, request.member_epoch == 0)
+            .await?;
     }
     let group_request = ShareHeartbeat {
         group: to_arc_str(&request.group_id),

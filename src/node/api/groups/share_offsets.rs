@@ -71,7 +71,8 @@ pub(crate) async fn describe(
     let mut whole = HashSet::new();
     let groups = request.groups.iter();
     let groups = groups.filter(|it| it.topics.is_some() || whole.insert(&it.group_id));
-    let (mut selections, mut all) = (Vec::new(), BTreeMap::<Arc<str>, Assignment>::new());
+    let mut selections = Vec::new();
+    let mut all = BTreeMap::<Arc<str>, Assignment>::new();
     for group in Vec::from_iter(groups) {
         let selection = select(&ctx, group).await;
         for (id, topic) in selection.iter().flatten() {
@@ -106,7 +107,10 @@ pub(crate) async fn describe(
             DescribedTopic {
                 topic_id: id.unwrap_or(TopicId::ZERO),
                 partitions: Vec::from_iter(
-                    (topic.partitions.iter()).map(|at| described_partition(*at, id, progress(*at))),
+                    topic
+                        .partitions
+                        .iter()
+                        .map(|at| described_partition(*at, id, progress(*at))),
                 ),
                 topic_name: topic.topic_name,
             }
@@ -132,7 +136,8 @@ async fn select(
     ctx: &RequestContext,
     requested: &RequestedGroup,
 ) -> Result<Vec<(TopicAccess, RequestedTopic)>, Refusal> {
-    let (group, topics) = (requested.group_id.as_str(), &ctx.image().topics);
+    let group = requested.group_id.as_str();
+    let topics = &ctx.image().topics;
     ctx.authorize(Operation::Describe, Resource::Group(group))?;
     if let Some(named) = &requested.topics {
         let named = named.iter().map(|it| {
@@ -190,9 +195,10 @@ fn readable_topic<'a>(ctx: &'a RequestContext, name: &TopicName) -> Result<&'a T
 fn check_group(ctx: &RequestContext, operation: Operation, id: &str) -> Result<(), ErrorCode> {
     check_enabled(ctx)?;
     ctx.authorize(operation, Resource::Group(id))?;
-    match id.is_empty() {
-        true => Err(ErrorCode::InvalidGroupId),
-        false => Ok(()),
+    if id.is_empty() {
+        Err(ErrorCode::InvalidGroupId)
+    } else {
+        Ok(())
     }
 }
 

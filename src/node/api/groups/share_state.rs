@@ -39,7 +39,8 @@ pub(crate) async fn serve<C: StateCall>(
     let mut calls = C::from_message(&request).into_iter();
     let mut outcomes = Vec::with_capacity(calls.len());
     while calls.len() > 0 {
-        let (mut partitions, mut pending) = (Vec::new(), Vec::new());
+        let mut partitions = Vec::new();
+        let mut pending = Vec::new();
         for call in calls.by_ref().take(WAITING_CALLS_MAX) {
             partitions.push((call.key().topic_id, call.key().partition));
             pending.push(coordinator.call(call));

@@ -62,7 +62,8 @@ pub(crate) async fn heartbeat(
         || request.process_id.is_some()
         || request.user_endpoint.is_some();
     if request.member_epoch == 0 || (request.member_epoch > 0 && has_texts) {
-        (ctx.admit_member(&request.group_id, request.member_epoch == 0)).await?;
+        ctx.admit_member(&request.group_id, request.member_epoch == 0)
+            .await?;
     }
 
     let group_request = StreamsHeartbeat {
@@ -70,11 +71,16 @@ pub(crate) async fn heartbeat(
         client: ctx.client(),
         supports_tag_status: ctx.version >= 1,
     };
-    let result = (ctx.broker.groups.send(&request.group_id, group_request)).await??;
+    let result = ctx
+        .broker
+        .groups
+        .send(&request.group_id, group_request)
+        .await??;
     if request.member_epoch >= 0 {
         streams_level::raise_if_missing(&ctx).await;
     }
-    let (mut response, missing) = (result.response, result.missing_topics);
+    let mut response = result.response;
+    let missing = result.missing_topics;
     for status in response.status.iter_mut().flatten() {
         if status.status_code == StatusCode::MissingInternalTopics as i8 {
             let interval_ms = response.heartbeat_interval_ms;
@@ -167,9 +173,10 @@ fn authorize_topics(
         names.all(|name| ctx.may(Operation::Describe, Resource::Topic(name)))
     });
     let words = "The described group uses topics that the client is not authorized to describe.";
-    match is_visible {
-        true => Ok(group),
-        false => Err(Refusal::new(ErrorCode::TopicAuthorizationFailed, words)),
+    if is_visible {
+        Ok(group)
+    } else {
+        Err(Refusal::new(ErrorCode::TopicAuthorizationFailed, words))
     }
 }
 

@@ -26,9 +26,10 @@ const TIMEOUT_MS: u16 = 3000;
 
 /// Refuses a request while streams groups are disabled.
 pub(super) fn check_enabled(ctx: &RequestContext) -> Result<(), ErrorCode> {
-    match is_configured(ctx) && (has_level(ctx.image()) || is_alone(ctx)) {
-        true => Ok(()),
-        false => Err(ErrorCode::UnsupportedVersion),
+    if is_configured(ctx) && (has_level(ctx.image()) || is_alone(ctx)) {
+        Ok(())
+    } else {
+        Err(ErrorCode::UnsupportedVersion)
     }
 }
 
@@ -38,15 +39,16 @@ pub(super) fn log_refused_member(ctx: &RequestContext) {
     if !LOG.is_due() {
         return;
     }
-    match is_configured(ctx) {
-        true => warn!(
+    if is_configured(ctx) {
+        warn!(
             "a member of a streams group is refused while {STREAMS_VERSION} is 0; to change that, \
              run `barnabas features --bootstrap-server HOST:PORT upgrade --feature {STREAMS_VERSION}=1`"
-        ),
-        false => warn!(
+        )
+    } else {
+        warn!(
             "a member of a streams group is refused, because group.coordinator.rebalance.protocols \
              does not list streams"
-        ),
+        )
     }
 }
 
@@ -104,7 +106,8 @@ fn has_level(image: &MetadataImage) -> bool {
 
 /// Whether this node has started alone, and no other node has registered.
 fn is_alone(ctx: &RequestContext) -> bool {
-    let (image, id) = (ctx.image(), ctx.node.node_id);
+    let image = ctx.image();
+    let id = ctx.node.node_id;
     ctx.node.membership == Membership::Alone
         && image.brokers.sorted().iter().all(|it| it.id == id)
         && image.controllers.sorted().iter().all(|it| it.id == id)

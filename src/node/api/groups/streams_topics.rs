@@ -36,7 +36,9 @@ pub(super) fn start_creation(
     if !claim.topics.is_empty() {
         let backoff = 2 * Duration::from_millis(heartbeat_interval_ms.unsigned_abs().into());
         let creation = create(ctx.clone(), claim.topics, backoff);
-        (ctx.node.shutdown).spawn_until_stopped("topics-of-streams-group", creation);
+        ctx.node
+            .shutdown
+            .spawn_until_stopped("topics-of-streams-group", creation);
     }
     let failures = claim.failures.join(", ");
     (!failures.is_empty()).then(|| format!("; Creation failed: {failures}."))

@@ -64,7 +64,8 @@ pub(crate) trait AclRequest: Request {
 
 impl AclRequest for DescribeAclsRequest {
     fn codes(&self) -> impl Iterator<Item = [i8; 4]> {
-        let (resource, pattern) = (self.resource_type_filter, self.pattern_type_filter);
+        let resource = self.resource_type_filter;
+        let pattern = self.pattern_type_filter;
         std::iter::once([resource, pattern, self.operation, self.permission_type])
     }
 }
@@ -72,7 +73,8 @@ impl AclRequest for DescribeAclsRequest {
 impl AclRequest for CreateAclsRequest {
     fn codes(&self) -> impl Iterator<Item = [i8; 4]> {
         self.creations.iter().map(|it| {
-            let (resource, pattern) = (it.resource_type, it.resource_pattern_type);
+            let resource = it.resource_type;
+            let pattern = it.resource_pattern_type;
             [resource, pattern, it.operation, it.permission_type]
         })
     }
@@ -81,7 +83,8 @@ impl AclRequest for CreateAclsRequest {
 impl AclRequest for DeleteAclsRequest {
     fn codes(&self) -> impl Iterator<Item = [i8; 4]> {
         self.filters.iter().map(|it| {
-            let (resource, pattern) = (it.resource_type_filter, it.pattern_type_filter);
+            let resource = it.resource_type_filter;
+            let pattern = it.pattern_type_filter;
             [resource, pattern, it.operation, it.permission_type]
         })
     }
@@ -214,7 +217,8 @@ fn refuse_filter_codes(ctx: &NodeContext, acls: &[Acl]) -> Result<(), ErrorCode>
         return Ok(());
     }
     if let Some(line) = LIMIT.admit() {
-        let (peer, omitted) = (ctx.session.peer, line.omitted);
+        let peer = ctx.session.peer;
+        let omitted = line.omitted;
         warn!(%peer, omitted, "a new ACL is refused, because only filters may contain ANY or MATCH");
     }
     Err(ErrorCode::UnknownServerError)

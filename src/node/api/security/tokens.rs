@@ -74,7 +74,8 @@ pub(crate) async fn create(
     ctx: ControllerContext,
     request: Arc<CreateDelegationTokenRequest>,
 ) -> Result<Reply<CreateDelegationTokenResponse>, Refusal> {
-    let (owner, requester) = (owner_of(&ctx, &request)?, ctx.session.principal.clone());
+    let owner = owner_of(&ctx, &request)?;
+    let requester = ctx.session.principal.clone();
     let response = creation_response(ctx.version, &owner, &requester);
     let checked = check_client_of_controller(&ctx).and_then(|()| authorize_creation(&ctx, &owner));
     if let Err(code) = checked {

@@ -41,7 +41,8 @@ impl CreationFailures {
                 return;
             }
         };
-        let (mut warned, now) = (self.0.lock(), clock::now());
+        let mut warned = self.0.lock();
+        let now = clock::now();
         if warned
             .get(users)
             .is_some_and(|at| now < *at + WARNING_INTERVAL)
@@ -50,9 +51,10 @@ impl CreationFailures {
         }
         warned.insert(users, now);
         drop(warned);
-        let remedy = match code == ErrorCode::InvalidReplicationFactor {
-            true => format!(": start more brokers, or lower {prefix}.replication.factor"),
-            false => String::new(),
+        let remedy = if code == ErrorCode::InvalidReplicationFactor {
+            format!(": start more brokers, or lower {prefix}.replication.factor")
+        } else {
+            String::new()
         };
         warn!(
             topic,

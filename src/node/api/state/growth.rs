@@ -73,7 +73,9 @@ impl GrowthLedger {
         used: usize,
     ) -> bool {
         if !is_scarce(used, self.node_bytes) {
-            (self.lowest, self.counters, self.last) = (usize::MAX, Vec::new(), None);
+            self.lowest = usize::MAX;
+            self.counters = Vec::new();
+            self.last = None;
             return true;
         }
         if used < self.lowest {
@@ -91,10 +93,8 @@ impl GrowthLedger {
         }
         let free = free_for_clients(used, self.node_bytes);
         let share = share_of_user(used, self.node_bytes);
-        let (own, bytes) = (
-            [self.index(user), self.index((user, client))],
-            growth.bytes(),
-        );
+        let own = [self.index(user), self.index((user, client))];
+        let bytes = growth.bytes();
         let [of_user, of_client] = [0, 1].map(|kind| {
             let counter = &mut self.counters[own[kind]][kind];
             counter.charged = counter.charged.min(used - self.lowest);

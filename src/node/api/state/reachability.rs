@@ -77,7 +77,8 @@ pub(crate) fn address_sent(
     activity: &Arc<Activity>,
     tasks: &Tasks,
 ) {
-    let (peer, local) = (session.peer.ip(), session.local.ip());
+    let peer = session.peer.ip();
+    let local = session.local.ip();
     // The user of a console has no port, and does not connect to the address.
     if peer.to_canonical().is_loopback() || peer == local || session.peer.port() == 0 {
         return;
@@ -102,8 +103,11 @@ pub(crate) fn address_sent(
         Origin::PublishedPort if waits => {
             *hints.awaited.lock() = Some(peer);
             hints.published_port.store(WAITING, Ordering::Relaxed);
-            let (hints, host, group) = (hints.clone(), host.to_owned(), tasks.clone());
-            let (activity, client) = (activity.clone(), RefusedClient::of(session));
+            let hints = hints.clone();
+            let host = host.to_owned();
+            let group = tasks.clone();
+            let activity = activity.clone();
+            let client = RefusedClient::of(session);
             tasks.spawn("reachability hint", async move {
                 tokio::select! {
                     () = clock::sleep(FIRST_USE_MAX) => {}

@@ -37,7 +37,8 @@ pub(crate) struct Claim {
 
 impl StreamsTopics {
     pub(crate) fn claim(&self, missing: &[TopicInfo], now: Instant) -> Claim {
-        let (mut creations, mut claim) = (self.0.lock(), Claim::default());
+        let mut creations = self.0.lock();
+        let mut claim = Claim::default();
         creations.failed.retain(|_, (_, until)| now < *until);
         for topic in missing {
             if let Some((reason, _)) = creations.failed.get(&topic.name) {
@@ -79,7 +80,9 @@ mod tests {
 
     #[test]
     fn a_topic_is_claimed_once_and_after_a_failure_only_later() {
-        let (state, now, missing) = (StreamsTopics::default(), clock::now(), topics(1));
+        let state = StreamsTopics::default();
+        let now = clock::now();
+        let missing = topics(1);
         assert_eq!(state.claim(&missing, now).topics, missing);
         assert_eq!(state.claim(&missing, now), Claim::default());
         let later = now + Duration::from_secs(10);
@@ -92,7 +95,8 @@ mod tests {
 
     #[test]
     fn pending_and_failed_topics_are_limited() {
-        let (state, now) = (StreamsTopics::default(), clock::now());
+        let state = StreamsTopics::default();
+        let now = clock::now();
         let missing = topics(3 * TOPICS_MAX);
         for _ in 0..2 {
             let claimed = state.claim(&missing, now).topics;

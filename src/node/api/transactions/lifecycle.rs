@@ -98,7 +98,8 @@ async fn add_to_transaction(
     transaction: &AddPartitionsToTxnTransaction,
 ) -> AddPartitionsToTxnResult {
     let topics = distinct_partitions(&transaction.topics);
-    let (mut partitions, mut codes) = (Vec::new(), Vec::new());
+    let mut partitions = Vec::new();
+    let mut codes = Vec::new();
     for (name, indexes) in &topics {
         let is_allowed = is_from_broker(ctx.version)
             || (!is_coordinator_topic(name) && ctx.may(Operation::Write, Resource::Topic(name)));
@@ -121,16 +122,19 @@ async fn add_to_transaction(
             transactional_id: to_arc_str(&transaction.transactional_id),
             producer: producer_epoch(transaction.producer_id, transaction.producer_epoch),
             partitions,
-            mode: match is_from_broker(ctx.version) {
-                true if transaction.verify_only => AddMode::VerifyOnly,
-                true => AddMode::ByLeader,
-                false => AddMode::ByProducer,
+            mode: if !is_from_broker(ctx.version) {
+                AddMode::ByProducer
+            } else if transaction.verify_only {
+                AddMode::VerifyOnly
+            } else {
+                AddMode::ByLeader
             },
         };
         let coordinator = &ctx.broker.transactions;
-        codes = match is_from_broker(ctx.version) {
-            true => coordinator.add_partitions_for_broker(&request).await,
-            false => coordinator.add_partitions(&request).await,
+        codes = if is_from_broker(ctx.version) {
+            coordinator.add_partitions_for_broker(&request).await
+        } else {
+            coordinator.add_partitions(&request).await
         };
     }
     let codes = codes
@@ -235,7 +239,8 @@ pub(crate) async fn end(
     drop(turn);
     let mut response = EndTxnResponse::default();
     if bumps_epoch {
-        (response.producer_id, response.producer_epoch) = (next.id.0.into(), next.epoch);
+        response.producer_id = next.id.0.into();
+        response.producer_epoch = next.epoch;
     } else {
         transactions.last_decisions.add(producer.id);
         // If a power loss took such an abort, the next transaction would continue this one.
@@ -265,7 +270,10 @@ pub(crate) async fn write_markers(
     if request.markers.is_empty() && request.inquiry != Default::default() {
         let findings = Box::pin(ctx.broker.transactions.findings(&request.inquiry)).await;
         let mut response = WriteTxnMarkersResponse::default();
-        (response.0.unknown_tagged_fields).insert(tags::FINDINGS, tags::encode(&findings));
+        response
+            .0
+            .unknown_tagged_fields
+            .insert(tags::FINDINGS, tags::encode(&findings));
         return Ok(response.into());
     }
     let mut all = Vec::new();
@@ -322,11 +330,13 @@ fn written_markers(
     request: &WriteTxnMarkersRequest,
     results: &[Result<(), ErrorCode>],
 ) -> Vec<Change> {
-    let (mut results, mut changes) = (results.iter(), Vec::new());
+    let mut results = results.iter();
+    let mut changes = Vec::new();
     for marker in &request.markers {
-        let action = match marker.transaction_result {
-            true => "committed a transaction",
-            false => "aborted a transaction",
+        let action = if marker.transaction_result {
+            "committed a transaction"
+        } else {
+            "aborted a transaction"
         };
         let producer = format!("producer {}", marker.producer_id);
         for topic in &marker.topics {

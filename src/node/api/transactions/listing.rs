@@ -40,7 +40,8 @@ pub(crate) async fn describe(
     ctx: RequestContext,
     request: Arc<DescribeTransactionsRequest>,
 ) -> Result<Reply<DescribeTransactionsResponse>, Refusal> {
-    let (mut states, mut seen) = (Vec::new(), BTreeSet::new());
+    let mut states = Vec::new();
+    let mut seen = BTreeSet::new();
     for id in &request.transactional_ids {
         if seen.insert(id) {
             states.push(

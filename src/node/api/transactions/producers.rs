@@ -49,9 +49,10 @@ pub(crate) fn producer_epoch(
 
 /// Replaces PRODUCER_FENCED for producers from before KIP-588.
 pub(super) fn fencing_code(code: ErrorCode, knows_producer_fenced: bool) -> ErrorCode {
-    match code == ErrorCode::ProducerFenced && !knows_producer_fenced {
-        true => ErrorCode::InvalidProducerEpoch,
-        false => code,
+    if code == ErrorCode::ProducerFenced && !knows_producer_fenced {
+        ErrorCode::InvalidProducerEpoch
+    } else {
+        code
     }
 }
 
@@ -169,7 +170,8 @@ pub(crate) async fn init_producer_id(
             epoch: 0,
         },
         Some(id) => {
-            (ctx.admit_transactional_id(id, request.producer_id.0 == NO_PRODUCER_ID)).await?;
+            ctx.admit_transactional_id(id, request.producer_id.0 == NO_PRODUCER_ID)
+                .await?;
             init_transactional(&ctx, id, &request).await?
         }
     };

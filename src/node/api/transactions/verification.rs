@@ -36,7 +36,8 @@ impl WritingTransaction<'_> {
         partitions: &[(Arc<Partition>, i32)],
     ) -> Vec<Result<TransactionVerification, ErrorCode>> {
         let mut results = self.ask_coordinator(ctx, partitions).await;
-        let (markers, mut has_aborted) = (ctx.broker.transactions.markers(), false);
+        let markers = ctx.broker.transactions.markers();
+        let mut has_aborted = false;
         for ((partition, _), result) in partitions.iter().zip(&mut results) {
             if result.is_ok_and(|it| it != TransactionVerification::Required(None)) {
                 match markers.abort_earlier(partition, self.producer).await {
@@ -73,7 +74,8 @@ impl WritingTransaction<'_> {
         {
             return vec![Ok(TransactionVerification::NotRequired); partitions.len()];
         }
-        let (mut results, mut unverified) = (Vec::with_capacity(partitions.len()), Vec::new());
+        let mut results = Vec::with_capacity(partitions.len());
+        let mut unverified = Vec::new();
         for (partition, base_sequence) in partitions {
             let write = TransactionalWrite {
                 producer_id: self.producer.id.0,

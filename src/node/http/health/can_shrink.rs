@@ -28,7 +28,8 @@ fn check(node: &NodeView, first: NodeId) -> Result<(), String> {
         .topics
         .iter()
         .flat_map(|it| it.partitions.values());
-    let (mut brokers, mut count) = (BTreeSet::new(), 0_usize);
+    let mut brokers = BTreeSet::new();
+    let mut count = 0_usize;
     for id in partitions
         .flat_map(|it| &it.replicas)
         .filter(|it| **it >= first)

@@ -122,7 +122,8 @@ impl Findings {
     }
 
     fn add_voters(&mut self, node: NodeId, voters: &Voters) {
-        let (majority, count) = (voters.majority(), voters.count());
+        let majority = voters.majority();
+        let count = voters.count();
         if !voters.are_enough_without(node) {
             let missing = voters.missing.iter().filter(|id| **id != node);
             let missing = Vec::from_iter(missing.map(ToString::to_string)).join(", ");
@@ -145,10 +146,12 @@ impl Findings {
     ) -> Result<(), String> {
         let parts = node.options.get().zip(node.broker_connector.get());
         let (options, connector) = parts.ok_or("starting: the broker is not registered yet")?;
-        let (id, minimum) = (node.id, options.startup_config().min_insync_replicas);
+        let id = node.id;
+        let minimum = options.startup_config().min_insync_replicas;
         let peers = partitions::peers(&image, id);
         let probes = join_all(peers.iter().map(|peer| probe(&image, *peer, connector))).await;
-        let (mut available, mut failures) = (BTreeSet::new(), Vec::new());
+        let mut available = BTreeSet::new();
+        let mut failures = Vec::new();
         for (peer, result) in peers.into_iter().zip(probes) {
             match result {
                 Ok(()) => drop(available.insert(peer)),
@@ -195,7 +198,7 @@ impl Findings {
 
     /// The next coordinator would begin the load again, and so prolong the wait of its clients.
     fn add_coordinators(&mut self, node: &NodeView) {
-        let is_loading = (node.broker.get()).is_some_and(|it| {
+        let is_loading = node.broker.get().is_some_and(|it| {
             it.groups.is_loading()
                 || it.transactions.is_loading()
                 || it.persister.coordinator().is_loading()
@@ -223,7 +226,8 @@ async fn probe(image: &MetadataImage, id: NodeId, connector: &NodeConnector) -> 
     let broker = broker.ok_or("it is fenced or shutting down")?;
     let endpoint = broker.endpoint(connector.listener_name());
     let endpoint = endpoint.ok_or("it has no inter-broker listener")?;
-    let (host, port) = (&endpoint.host, endpoint.port);
+    let host = &endpoint.host;
+    let port = endpoint.port;
     let exchange = async {
         let connecting = connector.connect(host, port, CLIENT_ID, STEP_TIMEOUT);
         connecting.await?.check_process(broker.incarnation_id).await

@@ -69,9 +69,10 @@ impl ReadinessCheck {
             Ok(quorum) => quorum,
             Err(reason) => return vec![reason],
         };
-        let of_role = match node.roles.broker {
-            true => broker_state(node, quorum),
-            false => controller_state(node, quorum),
+        let of_role = if node.roles.broker {
+            broker_state(node, quorum)
+        } else {
+            controller_state(node, quorum)
         };
         let mut reasons = Vec::from_iter(missing_controller(quorum).into_iter().chain(of_role));
         reasons.extend(quorum.rival_leader().map(|leader| {
@@ -87,8 +88,8 @@ impl ReadinessCheck {
         reasons.extend(
             stuck.map(|(path, _)| format!("disk: the directory {} is stuck", path.display())),
         );
-        let (metadata_dir, replicas) =
-            (quorum.data_directory().into(), node.replicas.get().cloned());
+        let metadata_dir = quorum.data_directory().into();
+        let replicas = node.replicas.get().cloned();
         reasons.extend(self.check_directories(metadata_dir, replicas).await);
         reasons
     }
@@ -166,11 +167,13 @@ fn broker_state(node: &NodeView, quorum: &QuorumView) -> Option<String> {
 fn recovery(node: &NodeView, quorum: &QuorumView, replicas: &ReplicaManager) -> Option<String> {
     let progress = replicas.load_progress()?;
     let image = quorum.image().borrow().image.clone();
-    let (open, assigned) = (progress.open, image.partitions_on_broker(node.id).count());
+    let open = progress.open;
+    let assigned = image.partitions_on_broker(node.id).count();
     // The directories may also have logs that the metadata no longer assigns to this broker.
     let mut reason = format!("recovering: {open} of {} logs are open", assigned.max(open));
     if let Some((partition, recovered)) = progress.recovering {
-        let (done, total) = (recovered.bytes_done >> 20, recovered.bytes_total >> 20);
+        let done = recovered.bytes_done >> 20;
+        let total = recovered.bytes_total >> 20;
         reason += &format!("; {partition} is at {done} of {total} MiB");
     }
     Some(reason)

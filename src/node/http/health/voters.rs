@@ -196,8 +196,11 @@ mod tests {
     #[test]
     fn a_voter_counts_only_if_it_acknowledges_the_committed_log_during_the_check() {
         let first = description(&[(50, 100, 100); 5]);
-        let (leader, idle, busy) = ((60, 200, 200), (-1, 150, 150), (55, 150, 90));
-        let (killed, lagging) = ((50, 100, 100), (49, 150, -1));
+        let leader = (60, 200, 200);
+        let idle = (-1, 150, 150);
+        let busy = (55, 150, 90);
+        let killed = (50, 100, 100);
+        let lagging = (49, 150, -1);
         let voters = Voters::compare(&first, &description(&[leader, idle, busy, killed, lagging]));
         assert_eq!(voters.current, [1, 2, 3].map(NodeId));
         assert_eq!(voters.missing, [4, 5].map(NodeId));

@@ -71,7 +71,8 @@ impl<K: Hash + Ord> Ranking<K> {
         });
         let scored: Vec<_> = scored.collect();
         let troubled = best(scored.iter().filter(|(_, _, it)| it.is_troubled), cap / 2);
-        let (mut is_listed, mut places) = (vec![false; items.len()], cap);
+        let mut is_listed = vec![false; items.len()];
+        let mut places = cap;
         for (at, _, _) in troubled.into_iter().chain(best(scored.iter(), cap)) {
             if places > 0 && !std::mem::replace(&mut is_listed[*at], true) {
                 places -= 1;
@@ -137,14 +138,18 @@ impl<K: Hash + Eq> Laggards<K> {
         items: impl IntoIterator<Item = T>,
         describe: impl Fn(&T) -> (K, f64),
     ) -> Vec<T> {
-        let (before, mut items) = (std::mem::take(&mut self.0), items.into_iter());
+        let before = std::mem::take(&mut self.0);
+        let mut items = items.into_iter();
         let first = Vec::from_iter(items.by_ref().take(cap.saturating_add(1)));
         if first.len() <= cap {
             return first;
         }
-        let rank = |(key, lag): (K, f64)| match before.contains_key(&key) {
-            true => (lag + LAG_FLOOR) * ADVANTAGE_OF_LISTED,
-            false => lag,
+        let rank = |(key, lag): (K, f64)| {
+            if before.contains_key(&key) {
+                (lag + LAG_FLOOR) * ADVANTAGE_OF_LISTED
+            } else {
+                lag
+            }
         };
         // Floats that are not negative have the order of their bits.
         let ranked = first
@@ -165,7 +170,8 @@ pub(super) fn largest<T, K: Ord>(
     cap: usize,
     key: impl Fn(&T) -> K,
 ) -> Vec<T> {
-    let (mut items, mut kept) = (items.into_iter().peekable(), Vec::new());
+    let mut items = items.into_iter().peekable();
+    let mut kept = Vec::new();
     while items.peek().is_some() {
         kept.extend(items.by_ref().take(cap.saturating_mul(3).max(1)));
         kept = keep_largest(kept, cap, &key);
@@ -210,7 +216,8 @@ mod tests {
 
     #[test]
     fn recent_traffic_displaces_old_traffic_but_slightly_more_does_not() {
-        let (mut ranking, start) = (Ranking::default(), clock::now());
+        let mut ranking = Ranking::default();
+        let start = clock::now();
         assert_eq!(
             chosen(&mut ranking, start, &[0, 9000, 1000, 900], 9),
             [1, 2]
@@ -234,7 +241,8 @@ mod tests {
 
     #[test]
     fn only_present_candidates_with_traffic_are_remembered() {
-        let (mut ranking, now) = (Ranking::default(), clock::now());
+        let mut ranking = Ranking::default();
+        let now = clock::now();
         chosen(&mut ranking, now, &[7; 1000], 1000);
         chosen(&mut ranking, now, &[7, 7, 0, 7], 9);
         assert_eq!(ranking.scores.len(), 3);

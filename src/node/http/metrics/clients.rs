@@ -40,7 +40,8 @@ pub(super) fn collect(
     let users = users.map(|of_user| in_turns(group_by(of_user, |it| it.client.id.clone())));
     let instances = in_turns(users);
 
-    let (mut listed, mut bytes_left) = (0, WRITTEN_BYTES_MAX);
+    let mut listed = 0;
+    let mut bytes_left = WRITTEN_BYTES_MAX;
     for instance in &instances {
         if listed == cap {
             break;
@@ -87,7 +88,8 @@ fn busiest_names(
 
 /// The items of each key. The groups have the order of their first items.
 fn group_by<T, K: Ord>(items: impl IntoIterator<Item = T>, key: impl Fn(&T) -> K) -> Vec<Vec<T>> {
-    let (mut groups, mut positions) = (Vec::new(), BTreeMap::new());
+    let mut groups = Vec::new();
+    let mut positions = BTreeMap::new();
     for item in items {
         let position = *positions.entry(key(&item)).or_insert(groups.len());
         if position == groups.len() {

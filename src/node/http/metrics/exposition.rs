@@ -72,7 +72,8 @@ impl Exposition {
 
     pub(super) fn add_histogram(&mut self, metric: Metric, labels: &[&LabelValue], of: &Histogram) {
         debug_assert_eq!(metric.declaration().kind, Kind::Histogram);
-        let (labels, count) = (label_set(metric, labels), of.count().value());
+        let labels = label_set(metric, labels);
+        let count = of.count().value();
         for (bound, count) in of.cumulative_counts() {
             let bound = bound.value().to_string();
             self.write(metric, Some("bucket"), &labels, Some(&bound), count.value());
@@ -109,7 +110,8 @@ impl Exposition {
         bound: Option<&str>,
         value: f64,
     ) {
-        let (out, name) = (&mut self.lines[metric as usize], metric.declaration().name);
+        let out = &mut self.lines[metric as usize];
+        let name = metric.declaration().name;
         let bound = bound.map(|bound| ("le", bound));
         let value: &dyn std::fmt::Display = if value == f64::INFINITY {
             &"+Inf"
@@ -238,7 +240,8 @@ mod tests {
         assert_eq!(text.lines().count(), 3, "{text}");
         let line = text.lines().last().unwrap();
         let rest = line.strip_prefix("kafka_consumergroup_members{consumergroup=\"");
-        let (mut rest, mut value) = (rest.unwrap().chars(), String::new());
+        let mut rest = rest.unwrap().chars();
+        let mut value = String::new();
         loop {
             value.push(match rest.next().unwrap() {
                 '"' => break,
@@ -257,7 +260,8 @@ mod tests {
     #[test]
     fn all_short_texts_of_special_characters_stay_in_their_label_and_apart() {
         let alphabet = ["\\", "\"", "\n", "n", "\r", "\u{fffd}", "000d", "}"];
-        let (mut texts, mut seen) = (vec![String::new()], BTreeMap::new());
+        let mut texts = vec![String::new()];
+        let mut seen = BTreeMap::new();
         for _ in 0..4 {
             let longer = texts
                 .iter()

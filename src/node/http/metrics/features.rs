@@ -8,9 +8,10 @@ use barnabas_metadata::support::SUPPORTED_FEATURES;
 /// `kraft_version` is the level of the only feature that the metadata image lacks.
 pub(super) fn collect(out: &mut Exposition, features: &Features, kraft_version: i16) {
     for (name, supported) in SUPPORTED_FEATURES {
-        let finalized = match name == KRAFT_VERSION {
-            true => kraft_version,
-            false => features.feature_level(name),
+        let finalized = if name == KRAFT_VERSION {
+            kraft_version
+        } else {
+            features.feature_level(name)
         };
         let samples = [
             (Metric::FinalizedLevel, f64::from(finalized)),

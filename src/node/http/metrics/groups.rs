@@ -150,8 +150,9 @@ fn collect_topics(
     laggards: &mut Laggards<(Arc<str>, Arc<str>)>,
     cap: usize,
 ) {
-    let topics =
-        (groups.iter()).flat_map(|group| group.0.offsets.iter().map(move |it| (group, it)));
+    let topics = groups
+        .iter()
+        .flat_map(|group| group.0.offsets.iter().map(move |it| (group, it)));
     out.omit("group_topics", topics.clone().count().saturating_sub(cap));
     let totals = topics.map(|(group, it)| {
         (
@@ -184,7 +185,7 @@ fn collect_commits(
     laggards: &mut Laggards<(Arc<str>, TopicPartition)>,
     cap: usize,
 ) -> usize {
-    let commits = (groups.iter()).flat_map(|group| {
+    let commits = groups.iter().flat_map(|group| {
         group
             .0
             .positions()

@@ -130,10 +130,8 @@ impl LagHistory {
             let holds = |it: &&Behind| {
                 it.records == records || it.lookup.is_some_and(|found| found.timestamp.is_some())
             };
-            let (has_moved, lookup) = (
-                known.is_none(),
-                known.filter(holds).and_then(|it| it.lookup),
-            );
+            let has_moved = known.is_none();
+            let lookup = known.filter(holds).and_then(|it| it.lookup);
             self.behind.insert(
                 position,
                 Behind {
@@ -208,7 +206,8 @@ mod tests {
 
     #[test]
     fn markers_without_a_record_count_only_until_the_log_grows() {
-        let (mut history, position) = (LagHistory::default(), (TopicPartition::new("t", 0), 7));
+        let mut history = LagHistory::default();
+        let position = (TopicPartition::new("t", 0), 7);
         history.begin_scrape([(position.clone(), 1)].into_iter(), 1);
         history.record(&position, None);
         history.begin_scrape([(position.clone(), 1)].into_iter(), 1);

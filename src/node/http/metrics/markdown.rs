@@ -18,7 +18,9 @@ pub fn metrics_as_markdown() -> String {
         let _ = write!(page, "\n## {}\n\n", section[0].section);
         page.push_str("| name | type | labels | value |\n|---|---|---|---|\n");
         for metric in section {
-            let (name, kind, labels) = (metric.name, metric.kind.name(), metric.labels.join(", "));
+            let name = metric.name;
+            let kind = metric.kind.name();
+            let labels = metric.labels.join(", ");
             let _ = writeln!(page, "| `{name}` | {kind} | {labels} | {} |", metric.help());
         }
     }

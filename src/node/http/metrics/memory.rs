@@ -10,7 +10,9 @@ use barnabas_os::memory;
 pub(super) fn collect(out: &mut Exposition, node: &NodeView) {
     let roles = [
         node.broker.get().map(|it| ("broker", &it.node.budgets)),
-        (node.controller.get()).map(|it| ("controller", &it.node.budgets)),
+        node.controller
+            .get()
+            .map(|it| ("controller", &it.node.budgets)),
     ];
     let Some((_, first)) = roles.iter().flatten().next() else {
         return;
@@ -18,7 +20,8 @@ pub(super) fn collect(out: &mut Exposition, node: &NodeView) {
     out.set(Metric::MemoryLimit, first.node_bytes);
     let mut state = memory::measure();
     for (role, budgets) in roles.into_iter().flatten() {
-        let (stats, refusals) = (budgets.memory.stats(), &budgets.refusals);
+        let stats = budgets.memory.stats();
+        let refusals = &budgets.refusals;
         state = state.saturating_sub(stats.used);
         let samples = [
             (

@@ -12,7 +12,8 @@ pub(super) fn collect(out: &mut Exposition, node: &NodeView, started_ms: i64) {
         (true, false) => "broker",
         (false, _) => "controller",
     };
-    let (version, commit) = (RELEASE.into(), commit().into());
+    let version = RELEASE.into();
+    let commit = commit().into();
     out.add(
         Metric::BuildInfo,
         &[&version, &commit, &node.id.0.into(), &roles.into()],

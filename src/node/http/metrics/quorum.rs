@@ -78,7 +78,8 @@ pub(super) fn collect_voters(out: &mut Exposition, quorum: &QuorumView, config: 
 pub(super) fn collect_controller(out: &mut Exposition, quorum: &QuorumView, is_active: bool) {
     out.set(Metric::IsActiveController, is_active);
     let image = quorum.image().borrow().image.clone();
-    let (brokers, alive) = (image.brokers.sorted().len(), image.alive_brokers().count());
+    let brokers = image.brokers.sorted().len();
+    let alive = image.alive_brokers().count();
     out.set(Metric::ActiveBrokers, alive);
     out.set(Metric::FencedBrokers, brokers - alive);
     out.set(Metric::AllTopics, image.topics.iter().count());

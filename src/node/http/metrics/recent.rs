@@ -42,7 +42,8 @@ mod tests {
 
     #[test]
     fn the_period_does_not_depend_on_how_often_a_node_is_scraped() {
-        let (start, seconds) = (clock::now(), Duration::from_secs);
+        let start = clock::now();
+        let seconds = Duration::from_secs;
         let mut readings = Readings::new(start);
         assert_eq!(readings.add(start + seconds(10), 10), (0, seconds(10)));
         for tenths in 101..1000 {

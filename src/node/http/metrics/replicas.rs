@@ -109,7 +109,8 @@ impl ReplicaMetrics {
 
 /// The active controller reports the partitions that no leader reports.
 pub(super) fn collect_leaderless(out: &mut Exposition, image: &MetadataImage, caps: Caps) {
-    let (mut topics, mut partitions) = (0, 0);
+    let mut topics = 0;
+    let mut partitions = 0;
     for topic in image.topics.iter() {
         let mut leaderless = topic
             .partitions
@@ -240,8 +241,11 @@ impl Replica {
     }
 
     fn collect(&self, out: &mut Exposition) {
-        let (name, state, offsets) = (&self.partition.name, &self.state, self.partition.offsets());
-        let (in_sync, is_leader) = (state.isr.len(), self.is_leader);
+        let name = &self.partition.name;
+        let state = &self.state;
+        let offsets = self.partition.offsets();
+        let in_sync = state.isr.len();
+        let is_leader = self.is_leader;
         let unstable = (offsets.high_watermark - offsets.last_stable_offset).max(0);
         let retention_bytes = self.partition.reader().config().retention_bytes;
         let retained = retention_percent(self.size, retention_bytes);

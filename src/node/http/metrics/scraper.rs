@@ -89,7 +89,8 @@ impl History {
         };
         let config = &options.current().config;
         let caps = Caps::from_options(config);
-        let (position, image) = (quorum.position(), quorum.image().borrow().image.clone());
+        let position = quorum.position();
+        let image = quorum.image().borrow().image.clone();
         let is_active = position.leadership.leader == Some(node.id);
         if is_active {
             replicas::collect_leaderless(out, &image, caps);
@@ -155,7 +156,8 @@ impl History {
 fn collect_address(out: &mut Exposition, node: &NodeView, image: &MetadataImage) {
     let registration = image.brokers.registration(node.id);
     if let Some(endpoint) = registration.and_then(|it| it.endpoints.first()) {
-        let (host, port) = (endpoint.host.clone(), endpoint.port);
+        let host = endpoint.host.clone();
+        let port = endpoint.port;
         let address = HostAndPort { host, port }.to_string();
         out.add(
             Metric::BrokerInfo,

@@ -22,7 +22,8 @@ const OPERATIONS: [(Metric, Operation); 4] = [
 ];
 
 pub(super) fn collect(out: &mut Exposition, shares: &ShareManager, caps: Caps) {
-    let (counters, mut snapshot) = (shares.counters(), shares.snapshot());
+    let counters = shares.counters();
+    let mut snapshot = shares.snapshot();
     if snapshot.sessions == 0 && counters.operations.of(Operation::Fetch) == 0 {
         return;
     }
@@ -72,10 +73,8 @@ pub(super) fn collect(out: &mut Exposition, shares: &ShareManager, caps: Caps) {
     partitions.truncate(caps.partitions);
     partitions.sort_by(|a, b| (&a.group, &a.name).cmp(&(&b.group, &b.name)));
     for it in partitions {
-        let (group, topic) = (
-            LabelValue::from(&*it.group),
-            LabelValue::from(&*it.name.topic),
-        );
+        let group = LabelValue::from(&*it.group);
+        let topic = LabelValue::from(&*it.name.topic);
         let samples = [
             (Metric::InFlightRecords, it.records.value()),
             (Metric::InFlightRanges, it.ranges.value()),

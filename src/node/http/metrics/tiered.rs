@@ -48,7 +48,8 @@ impl TieredMetrics {
         (now, caps): (Instant, Caps),
     ) {
         let traffic = tiered.traffic();
-        let (mut total, mut topics) = (Sums::default(), BTreeMap::<_, Sums>::new());
+        let mut total = Sums::default();
+        let mut topics = BTreeMap::<_, Sums>::new();
         total.counts = traffic.total;
         total.led.delete_lag = tiered.lag_of_deleted_topics();
         for (name, counts) in traffic.by_topic {

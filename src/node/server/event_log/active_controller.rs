@@ -40,7 +40,8 @@ pub(crate) fn start(node_id: NodeId, quorum: &QuorumView, tasks: &Tasks) {
 }
 
 async fn log_changes(node_id: NodeId, quorum: QuorumView, has_controller: watch::Sender<bool>) {
-    let (mut leadership, mut live_leader) = (quorum.leadership(), quorum.live_leader());
+    let mut leadership = quorum.leadership();
+    let mut live_leader = quorum.live_leader();
     // A broker forgets the leader with each lost connection, and then finds the same one.
     let mut logged = None;
     loop {
@@ -55,7 +56,8 @@ async fn log_changes(node_id: NodeId, quorum: QuorumView, has_controller: watch:
         if let Some(leader) = active.filter(|id| *id != node_id)
             && logged.replace(now) != Some(now)
         {
-            let (controller, epoch) = (leader.0, now.epoch.0);
+            let controller = leader.0;
+            let epoch = now.epoch.0;
             info!(controller, epoch, "another node is the active controller");
         }
         let contact_changed = async { live_leader.as_mut()?.changed().await.ok() };

@@ -26,14 +26,16 @@ pub(super) async fn log_while_it_lasts<C, T>(
             }
         }
         let since = clock::now();
-        let (mut due, mut is_logged) = (since + delay, false);
+        let mut due = since + delay;
+        let mut is_logged = false;
         loop {
             tokio::select! {
                 biased;
                 () = clock::sleep_until(due) => {}
                 changed = changes.changed() => if changed.is_err() { return },
             }
-            let (state, now) = (observe(), clock::now());
+            let state = observe();
+            let now = clock::now();
             let seconds = (now - since).as_secs();
             if state.is_none() {
                 if is_logged {
@@ -43,7 +45,8 @@ pub(super) async fn log_while_it_lasts<C, T>(
             }
             if due <= now {
                 log(state, seconds);
-                (due, is_logged) = (now + INTERVAL, true);
+                due = now + INTERVAL;
+                is_logged = true;
             }
         }
     }
@@ -58,7 +61,8 @@ mod tests {
     /// Sets the state and waits, for each step. Returns the lines and the number of observations.
     async fn run(steps: &[(Option<&'static str>, u64)]) -> (Vec<(Option<&'static str>, u64)>, u32) {
         let (sender, state) = watch::channel(None);
-        let (lines, observations) = (RefCell::new(Vec::new()), Cell::new(0));
+        let lines = RefCell::new(Vec::new());
+        let observations = Cell::new(0);
         let observe = || {
             observations.update(|count| count + 1);
             *state.borrow()
@@ -80,7 +84,8 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn a_state_is_logged_each_minute_and_at_its_end() {
-        let (a, b) = (Some("a"), Some("b"));
+        let a = Some("a");
+        let b = Some("b");
         let (lines, _) = run(&[(a, 30), (b, 110), (None, 600), (a, 6)]).await;
         assert_eq!(lines, [(a, 5), (b, 65), (b, 125), (None, 140), (a, 5)]);
     }

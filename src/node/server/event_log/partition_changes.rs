@@ -16,7 +16,8 @@ pub(super) fn log_change(
     image: &MetadataImage,
 ) {
     let isr = || NodeId::list(&after.isr);
-    let (leader, leader_epoch) = (after.leader.0, after.leader_epoch.0);
+    let leader = after.leader.0;
+    let leader_epoch = after.leader_epoch.0;
     let old_leader = before.has_leader().then_some(before.leader.0);
     if after.leader != before.leader {
         let reason = reason_for_leader(before, after, image);
@@ -40,7 +41,8 @@ pub(super) fn log_change(
 
     let is_same_target = (&before.adding, &before.removing) == (&after.adding, &after.removing);
     if after.is_reassigning() && !is_same_target {
-        let (adding, removing) = (NodeId::list(&after.adding), NodeId::list(&after.removing));
+        let adding = NodeId::list(&after.adding);
+        let removing = NodeId::list(&after.removing);
         info!(%partition, adding, removing, "the reassignment of a partition begins");
     } else if !after.is_reassigning() && (!is_same_target || before.replicas != after.replicas) {
         let replicas = NodeId::list(&after.replicas);

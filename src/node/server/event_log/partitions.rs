@@ -61,8 +61,10 @@ pub(crate) fn start(node: &NodeParts, replicas: Option<&Arc<ReplicaManager>>, ta
         affected: states.map(|state| (state, watch::Sender::default())),
     };
     for (state, sender) in &partition_log.affected {
-        let (state, replicas) = (*state, replicas.cloned());
-        let (observed, logged) = (sender.subscribe(), sender.subscribe());
+        let state = *state;
+        let replicas = replicas.cloned();
+        let observed = sender.subscribe();
+        let logged = sender.subscribe();
         let observe = move || (!observed.borrow().is_empty()).then_some(());
         let log = move |holds: Option<()>, seconds| match holds {
             Some(()) => {
@@ -79,7 +81,8 @@ pub(crate) fn start(node: &NodeParts, replicas: Option<&Arc<ReplicaManager>>, ta
 
 impl PartitionLog {
     async fn follow(self, quorum: QuorumView) {
-        let (mut images, mut before) = (quorum.image(), Arc::default());
+        let mut images = quorum.image();
+        let mut before = Arc::default();
         loop {
             let published = images.borrow_and_update().clone();
             // The changes that a starting node reads from the log are history.
@@ -108,9 +111,10 @@ impl PartitionLog {
             return;
         }
         let present = |id: &TopicId| after.topics.topic_by_id(*id);
-        let mut changed: Vec<_> = match options.iter().any(|it| it.kind == ResourceType::Broker) {
-            true => after.topics.iter().collect(),
-            false => replaced.iter().filter_map(present).collect(),
+        let mut changed: Vec<_> = if options.iter().any(|it| it.kind == ResourceType::Broker) {
+            after.topics.iter().collect()
+        } else {
+            replaced.iter().filter_map(present).collect()
         };
         let of_topics = options.iter().filter(|it| it.kind == ResourceType::Topic);
         changed.extend(of_topics.filter_map(|it| after.topics.topic_by_name(&it.name)));
@@ -128,9 +132,10 @@ impl PartitionLog {
                 for topic in &changed {
                     let key = (topic.name.clone(), topic.id);
                     let indexes = self.partitions_in(*state, topic, after);
-                    match indexes.is_empty() {
-                        true => affected.remove(&key),
-                        false => affected.insert(key, (Arc::clone(topic), indexes)),
+                    if indexes.is_empty() {
+                        affected.remove(&key)
+                    } else {
+                        affected.insert(key, (Arc::clone(topic), indexes))
                     };
                 }
             });
@@ -173,7 +178,8 @@ fn log_state(state: State, affected: &Affected, replicas: Option<&ReplicaManager
     let all = all.flat_map(|(topic, indexes)| indexes.iter().map(move |index| (topic, *index)));
     let name = |(topic, index): (&Arc<Topic>, i32)| TopicPartition::new(topic.name.clone(), index);
     let names: Examples = all.clone().map(name).collect();
-    let (partitions, names) = (names.count(), names.text());
+    let partitions = names.count();
+    let names = names.text();
     match state {
         State::Offline => {
             let offline = all.map(|(topic, index)| &topic.partitions[&index]);
@@ -190,7 +196,8 @@ fn log_state(state: State, affected: &Affected, replicas: Option<&ReplicaManager
             seconds, names, "partitions are below min.insync.replicas: writes with acks=all fail"
         ),
         State::Reassigning => {
-            let (mut replicas_left, mut records_left) = (0, None::<i64>);
+            let mut replicas_left = 0;
+            let mut records_left = None::<i64>;
             for (topic, index) in all {
                 let partition = &topic.partitions[&index];
                 let adding = partition.adding.iter();

@@ -19,7 +19,9 @@ pub(crate) fn log_version(config: &BrokerConfig) {
         (true, false) => "broker",
         (false, _) => "controller",
     };
-    let (version, commit, node_id) = (RELEASE, commit(), config.node_id);
+    let version = RELEASE;
+    let commit = commit();
+    let node_id = config.node_id;
     info!(version, commit, node_id, roles, "starting Barnabas");
 }
 
@@ -80,10 +82,8 @@ fn log_memory(config: &BrokerConfig) {
         Err(_) => "the control group or the machine",
     };
     info!(mib = bytes >> 20, source, "the memory of this node");
-    let (asked, limit) = (
-        asked_frame_bytes(config),
-        MemoryLimits::of(config).one_frame,
-    );
+    let asked = asked_frame_bytes(config);
+    let limit = MemoryLimits::of(config).one_frame;
     if limit < asked {
         warn!(
             asked,

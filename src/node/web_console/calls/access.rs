@@ -160,7 +160,8 @@ pub(super) async fn delete_user(ctx: &Context, Named { name }: Named) -> Answer 
 /// A request can change only one credential of a user.
 async fn change_credentials(ctx: &Context, user: String, password: Option<&str>) -> Answer {
     check_length(&user)?;
-    let (mut admin, mut changed) = (ctx.writer(Attempts::Single).await?, None);
+    let mut admin = ctx.writer(Attempts::Single).await?;
+    let mut changed = None;
     for mechanism in Mechanism::ALL {
         let password = password.map(|it| SaltedPassword::new(mechanism, it, DEFAULT_ITERATIONS));
         let change = CredentialChange {

@@ -22,7 +22,9 @@ pub(super) async fn refusals(ctx: &Context, _: Nothing) -> Answer {
 
 /// Joins the lists that the answers of the brokers have under `key`.
 async fn gather(ctx: &Context, question: &Task, key: &str) -> Value {
-    let (mut warnings, mut rows, mut omitted) = (Vec::new(), Vec::new(), 0_u64);
+    let mut warnings = Vec::new();
+    let mut rows = Vec::new();
+    let mut omitted = 0_u64;
     let mut is_restricted = false;
     for mut answer in ctx.ask_all(question, &mut warnings).await {
         is_restricted |= answer["restricted"] == true;

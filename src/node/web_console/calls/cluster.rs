@@ -53,12 +53,14 @@ async fn backup(ctx: &Context) -> Value {
 
 /// Describes what the metadata of this node contains, which lacks disks and groups.
 pub(super) fn describe_from_metadata(ctx: &Context, warning: String) -> Value {
-    let (image, mut sample) = (ctx.image(), Sample::default());
+    let image = ctx.image();
+    let mut sample = Sample::default();
     sample.lacks_groups = true;
     for broker in image.brokers.sorted() {
-        let state = match image.is_alive(broker.id) {
-            true => BrokerState::Unreachable(String::new()),
-            false => BrokerState::Missing,
+        let state = if image.is_alive(broker.id) {
+            BrokerState::Unreachable(String::new())
+        } else {
+            BrokerState::Missing
         };
         sample.brokers.insert(broker.id.0, state);
         let rack = broker.rack.clone().map(|rack| (broker.id.0, rack));
@@ -82,8 +84,11 @@ pub(super) fn describe_from_metadata(ctx: &Context, warning: String) -> Value {
 }
 
 fn to_json(ctx: &Context, sample: &Sample, time: i64, warnings: Vec<String>) -> Value {
-    let (mut replicas, mut leaders) = (HashMap::<i32, usize>::new(), HashMap::<i32, usize>::new());
-    let (mut topics, mut partitions, mut troubled) = (0, 0, Vec::new());
+    let mut replicas = HashMap::<i32, usize>::new();
+    let mut leaders = HashMap::<i32, usize>::new();
+    let mut topics = 0;
+    let mut partitions = 0;
+    let mut troubled = Vec::new();
     for (name, topic) in &sample.topics {
         if !ctx.sees(Resource::Topic(name)) {
             continue;
@@ -115,7 +120,8 @@ fn to_json(ctx: &Context, sample: &Sample, time: i64, warnings: Vec<String>) -> 
     let addresses = Vec::from_iter(image.all_broker_addresses(&ctx.shared.listener));
     let brokers = sample.brokers.keys().map(|id| {
         let address = addresses.iter().find(|it| it.id.0 == *id).map(|it| {
-            let (host, port) = (it.host.to_owned(), it.port);
+            let host = it.host.to_owned();
+            let port = it.port;
             HttpAddress { host, port }.to_string()
         });
         let disks = sample.disks.iter().filter(|it| it.broker == *id).map(|it| {

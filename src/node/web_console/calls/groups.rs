@@ -97,14 +97,16 @@ pub(super) async fn describe(ctx: &Context, Named { id }: Named) -> Answer {
         return Err(ErrorCode::GroupAuthorizationFailed.into());
     }
     let scope = GroupScope::One(id.clone());
-    let (mut timed, mut admin) = (ctx.sample(scope.clone()).await?, ctx.reader().await?);
+    let mut timed = ctx.sample(scope.clone()).await?;
+    let mut admin = ctx.reader().await?;
     if !timed.sample.listed_groups.contains_key(&id) {
         // The group may be newer than the sample.
         find(ctx, &mut admin, &id).await?;
         ctx.shared.samples.forget(&ctx.caller);
         timed = ctx.sample(scope).await?;
     }
-    let (sample, mut warnings) = (&timed.sample, ctx.warnings(&timed.sample));
+    let sample = &timed.sample;
+    let mut warnings = ctx.warnings(&timed.sample);
     let listed = sample.listed_groups.get(&id).ok_or_else(missing)?;
     let mut answer = summary(listed, visible_lag(ctx, sample, &LagSums::new(sample), &id));
     (answer["assignor"], answer["members"]) = match members(&mut admin, listed).await {
@@ -127,7 +129,8 @@ pub(super) async fn describe(ctx: &Context, Named { id }: Named) -> Answer {
     }
     answer["seesAllTopics"] = sees_all_topics(ctx).into();
     answer["partitions"] = partitions(ctx, sample, &id);
-    (answer["time"], answer["warnings"]) = (timed.time.into(), warnings.into());
+    answer["time"] = timed.time.into();
+    answer["warnings"] = warnings.into();
     Ok(answer)
 }
 

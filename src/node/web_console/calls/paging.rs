@@ -43,14 +43,14 @@ impl Page {
         extent: Extent,
     ) -> Result<(), Failure> {
         let unread = self.cursor.values().filter(|it| !it.is_empty()).count();
-        let (share, mut counts, mut bytes) =
-            (self.limit.div_ceil(unread.max(1)), BTreeMap::new(), 0);
+        let share = self.limit.div_ceil(unread.max(1));
+        let mut counts = BTreeMap::new();
+        let mut bytes = 0;
         let keep: Sink<'_> = &mut |found| {
-            let (shown, count) = (
-                ShownRecord::new(found, extent),
-                counts.entry(found.partition).or_insert(0),
-            );
-            (bytes, *count) = (bytes + shown.size(), *count + 1);
+            let shown = ShownRecord::new(found, extent);
+            let count = counts.entry(found.partition).or_insert(0);
+            bytes = bytes + shown.size();
+            *count = *count + 1;
             self.records.push(shown);
             if self.records.len() == self.limit || bytes >= RESPONSE_BYTES {
                 Wants::Nothing
@@ -78,7 +78,8 @@ impl Page {
     ) -> Result<i64, Failure> {
         let deadline = clock::now() + SLICE;
         loop {
-            let (began, before) = (clock::now(), self.cursor.clone());
+            let began = clock::now();
+            let before = self.cursor.clone();
             let is_full = self.read_windows(reader, filter, span).await?;
             span = match clock::now() - began {
                 time if time >= WINDOW_TIME => (span / 8).max(1),
@@ -118,16 +119,16 @@ impl Page {
         }));
         let [count_max, bytes_max] =
             [self.limit, RESPONSE_BYTES].map(|it| it / windows.len().max(1));
-        let (mut left, mut kept) = (windows.clone(), BTreeMap::<i32, Last>::new());
+        let mut left = windows.clone();
+        let mut kept = BTreeMap::<i32, Last>::new();
         let keep: Sink<'_> = &mut |found| {
-            let (last, shown) = (
-                kept.entry(found.partition).or_default(),
-                ShownRecord::new(found, Extent::Beginning),
-            );
+            let last = kept.entry(found.partition).or_default();
+            let shown = ShownRecord::new(found, Extent::Beginning);
             while (last.records.len() >= count_max || last.bytes >= bytes_max)
                 && let Some(first) = last.records.pop_front()
             {
-                (last.bytes, last.has_earlier) = (last.bytes - first.size(), true);
+                last.bytes = last.bytes - first.size();
+                last.has_earlier = true;
             }
             last.bytes += shown.size();
             last.records.push_back(shown);

@@ -121,10 +121,8 @@ pub(super) async fn produce(ctx: &Context, mut record: NewRecord) -> Answer {
         bytes(&record.value),
         &headers,
     );
-    let (batch, key) = (
-        batch.build().map_err(Failure::invalid)?,
-        (record.topic.clone(), partition.index),
-    );
+    let batch = batch.build().map_err(Failure::invalid)?;
+    let key = (record.topic.clone(), partition.index);
     let error = match admin.produce_at(leader, &key, batch.into()).await {
         Ok(offset) => return Ok(json!({"partition": index, "offset": Exact(offset)})),
         Err(error) => error,

@@ -55,7 +55,8 @@ fn voters(
             "follower"
         };
         if !matches!(state, "leader" | "follower") {
-            let (id, count) = (it.id, voters.len());
+            let id = it.id;
+            let count = voters.len();
             warnings.push(format!(
                 "Controller {id} is {state}. The cluster needs {} of its {count} controllers.",
                 count / 2 + 1

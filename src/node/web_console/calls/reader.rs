@@ -142,7 +142,8 @@ impl<'a> Reader<'a> {
             // The first partition of a fetch can fill its response, so each must be first at times.
             let first = random::random_below(unread.len().max(1) as u64);
             unread.rotate_left(usize::try_from(first).unwrap_or(0));
-            let (before, leaders) = (cursor.clone(), self.by_leader(&unread));
+            let before = cursor.clone();
+            let leaders = self.by_leader(&unread);
             if leaders.is_empty() {
                 return Ok(());
             }

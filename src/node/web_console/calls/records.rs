@@ -59,11 +59,10 @@ pub(super) async fn newest(ctx: &Context, call: Newest) -> Answer {
     let mut older = whole_logs(&mut reader, &indexes).await?;
     let at_ends = older.iter().map(|(index, it)| (*index, it.end..it.end));
     let at_ends = cursor_to_json(&mut { at_ends });
-    let (mut kept, mut counts) = (BTreeMap::new(), BTreeMap::<i32, usize>::new());
-    let (mut window, deadline) = (
-        i64::try_from(limit).unwrap_or(1),
-        clock::now() + NEWEST_TIME,
-    );
+    let mut kept = BTreeMap::new();
+    let mut counts = BTreeMap::<i32, usize>::new();
+    let mut window = i64::try_from(limit).unwrap_or(1);
+    let deadline = clock::now() + NEWEST_TIME;
     while !older.is_empty() {
         let mut cursor = Cursor::new();
         for (index, range) in &mut older {
@@ -72,7 +71,8 @@ pub(super) async fn newest(ctx: &Context, call: Newest) -> Answer {
         }
         let filter = Filter::default();
         let keep: Sink<'_> = &mut |found| {
-            let (index, record) = (found.partition, found.record);
+            let index = found.partition;
+            let record = found.record;
             *counts.entry(index).or_default() += 1;
             let time = if indexes.len() > 1 {
                 record.timestamp
@@ -141,9 +141,10 @@ pub(super) async fn seek(ctx: &Context, call: Seek) -> Answer {
     let mut reader = Reader::new(ctx, call.topic, [None; 2]).await?;
     let indexes = reader.select(call.partition)?;
     let mut cursor = whole_logs(&mut reader, &indexes).await?;
-    let by_time = match call.from == Start::Time {
-        true => Some(reader.offsets(&indexes, value).await?),
-        false => None,
+    let by_time = if call.from == Start::Time {
+        Some(reader.offsets(&indexes, value).await?)
+    } else {
+        None
     };
     for (index, range) in &mut cursor {
         let start = match by_time.as_ref().map(|it| it.get(index)) {
@@ -204,10 +205,8 @@ struct Conditions {
 pub(super) async fn read(ctx: &Context, call: Read) -> Answer {
     let limit = checked_limit(call.limit, RECORDS_MAX)?;
     let _turn = ctx.shared.readers.acquire().await;
-    let (mut reader, mut cursor) = (
-        Reader::new(ctx, call.topic, call.types.scalars()).await?,
-        Cursor::new(),
-    );
+    let mut reader = Reader::new(ctx, call.topic, call.types.scalars()).await?;
+    let mut cursor = Cursor::new();
     if call.editable {
         reader.decoder.purpose = Purpose::Editing;
     }
@@ -283,17 +282,19 @@ pub(super) async fn read(ctx: &Context, call: Read) -> Answer {
 }
 
 fn checked_limit(limit: usize, most: usize) -> Result<usize, Failure> {
-    match (1..=most).contains(&limit) {
-        true => Ok(limit),
-        false => Err(Failure::invalid(format_args!(
+    if (1..=most).contains(&limit) {
+        Ok(limit)
+    } else {
+        Err(Failure::invalid(format_args!(
             "The limit must be 1 to {most}."
-        ))),
+        )))
     }
 }
 
 /// Leaves out the partitions whose offsets cannot be read, for which the reader has a warning.
 async fn whole_logs(reader: &mut Reader<'_>, indexes: &[i32]) -> Result<Cursor, Failure> {
-    let (starts, mut cursor) = (reader.offsets(indexes, EARLIEST).await?, Cursor::new());
+    let starts = reader.offsets(indexes, EARLIEST).await?;
+    let mut cursor = Cursor::new();
     for (index, end) in reader.offsets(indexes, LATEST).await? {
         cursor.extend(
             starts

@@ -54,7 +54,8 @@ async fn call(ctx: &Context, registry: NodeId, request: Task) -> Answer {
 }
 
 pub(super) async fn check(ctx: &Context, draft: Draft) -> Answer {
-    let (registry, path) = (find_registry(ctx).await?, draft.path()?);
+    let registry = find_registry(ctx).await?;
+    let path = draft.path()?;
     let post = |target| call(ctx, registry, Task::RegistryPost(target, draft.body()));
     let latest = call(
         ctx,
@@ -86,7 +87,8 @@ pub(super) async fn check(ctx: &Context, draft: Draft) -> Answer {
 }
 
 pub(super) async fn register(ctx: &Context, draft: Draft) -> Answer {
-    let (registry, path) = (find_registry(ctx).await?, draft.path()?);
+    let registry = find_registry(ctx).await?;
+    let path = draft.path()?;
     let latest = call(
         ctx,
         registry,

@@ -139,7 +139,8 @@ pub(super) async fn execute(ctx: &Context, Plan { id, changes }: Plan) -> Answer
             "The group has members. Stop them, and try again.",
         ));
     }
-    let (present, mut offsets) = (positions(&mut admin, &group).await?, BTreeMap::new());
+    let present = positions(&mut admin, &group).await?;
+    let mut offsets = BTreeMap::new();
     for it in changes {
         let key = (it.topic, it.index);
         if present.get(&key).copied().map(Exact) != it.from {
@@ -147,9 +148,10 @@ pub(super) async fn execute(ctx: &Context, Plan { id, changes }: Plan) -> Answer
         }
         offsets.insert(key, it.to.0);
     }
-    done_in_all(match is_share(&group) {
-        true => admin.alter_share_offsets(&id, &offsets).await?,
-        false => admin.commit_offsets(&id, &offsets).await?,
+    done_in_all(if is_share(&group) {
+        admin.alter_share_offsets(&id, &offsets).await?
+    } else {
+        admin.commit_offsets(&id, &offsets).await?
     })
 }
 

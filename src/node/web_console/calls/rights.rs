@@ -125,7 +125,8 @@ pub(super) async fn of_user(ctx: &Context, user: User) -> Result<String, Failure
             .map_err(|_| Failure::invalid("The host must be an IP address."))?
             .to_canonical(),
     };
-    let (permissions, image) = (Permissions::new(ctx.node.clone(), &caller), ctx.image());
+    let permissions = Permissions::new(ctx.node.clone(), &caller);
+    let image = ctx.image();
     // Each pattern has its kind, its name and whether that is a prefix, and maps to whether it is the user's.
     let mut patterns = BTreeMap::from_iter(
         [

@@ -137,7 +137,8 @@ impl ShownRecord {
             meanings,
             transaction,
         } = *found;
-        let ((mut room, part_max), mut stored) = (extent.bytes(), record.headers());
+        let (mut room, part_max) = extent.bytes();
+        let mut stored = record.headers();
         let mut copy = |stored: &[u8]| {
             let bytes = stored[..stored.len().min(room).min(part_max)].to_vec();
             room -= bytes.len();

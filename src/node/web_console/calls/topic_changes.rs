@@ -126,9 +126,10 @@ pub(super) async fn grow(ctx: &Context, Growth { name, id, total }: Growth) -> A
 
 async fn check_id(admin: &mut Admin, name: &str, shown: &str) -> Result<Uuid, Failure> {
     let id = Uuid::from(describe_topic(admin, name).await?.id);
-    match id.to_string() == shown {
-        true => Ok(id),
-        false => Err(Failure::changed("The topic was created anew")),
+    if id.to_string() == shown {
+        Ok(id)
+    } else {
+        Err(Failure::changed("The topic was created anew"))
     }
 }
 
@@ -139,10 +140,8 @@ pub(super) fn done(outcomes: Vec<Outcome>) -> Answer {
 
 /// A change of partitions can succeed in part, which the message then says.
 pub(super) fn done_in_all<T>(results: Results<T>) -> Answer {
-    let (all, changed) = (
-        results.len(),
-        results.values().filter(|it| it.is_ok()).count(),
-    );
+    let all = results.len();
+    let changed = results.values().filter(|it| it.is_ok()).count();
     let Some(((topic, index), Err(refusal))) = results.into_iter().find(|it| it.1.is_err()) else {
         return Ok(json!({}));
     };

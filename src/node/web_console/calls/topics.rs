@@ -87,7 +87,8 @@ pub(super) async fn describe(ctx: &Context, Named { name }: Named) -> Result<Str
         ctx.shared.samples.forget(&ctx.caller);
         timed = ctx.sample(GroupScope::All).await?;
     }
-    let (sample, mut warnings) = (&timed.sample, ctx.warnings(&timed.sample));
+    let sample = &timed.sample;
+    let mut warnings = ctx.warnings(&timed.sample);
     let topic = sample.topics.get(&name).ok_or_else(missing_topic)?;
     let [policy, tiered] = main_options(ctx, &name).await;
     let is_tiered = tiered.trim().eq_ignore_ascii_case("true");
@@ -152,7 +153,8 @@ async fn main_options(ctx: &Context, topic: &str) -> [String; 2] {
 }
 
 async fn read_options(ctx: &Context, topic: &str, keys: Keys<'_>) -> Result<Vec<Entry>, Failure> {
-    let (mut admin, resources) = (ctx.reader().await?, [configs::Resource::topic(topic)]);
+    let mut admin = ctx.reader().await?;
+    let resources = [configs::Resource::topic(topic)];
     let described = admin.describe_configs(&resources, keys).await?.pop();
     Ok(described.ok_or_else(missing_topic)??)
 }

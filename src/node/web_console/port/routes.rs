@@ -95,7 +95,8 @@ impl ConsolePort {
         console: Arc<Console>,
         socket: BoundSocket,
     ) -> io::Result<HttpServer> {
-        let (tls, node) = (console.logins.tls(), console.shared.brokers.node());
+        let tls = console.logins.tls();
+        let node = console.shared.brokers.node();
         let port = Self::new(settings, Box::new(move || Some(console.clone())));
         if let Ok(node) = node {
             node.console_sessions
@@ -153,10 +154,8 @@ impl ConsolePort {
             }
             _ => {
                 let call = CALLS.iter().find(|it| it.name == name);
-                let (call, console) = (
-                    call.ok_or_else(|| not_found().with_status(404))?,
-                    self.console()?,
-                );
+                let call = call.ok_or_else(|| not_found().with_status(404))?;
+                let console = self.console()?;
                 let caller = self.caller(head, Some(&console)).await?;
                 self.check_effect(call.effect)?;
                 console
@@ -207,12 +206,13 @@ impl ConsolePort {
     }
 
     fn check_effect(&self, effect: Effect) -> Result<(), Failure> {
-        match self.settings.is_read_only && effect == Effect::Changes {
-            true => Err(Failure::new(
+        if self.settings.is_read_only && effect == Effect::Changes {
+            Err(Failure::new(
                 "read_only",
                 "The console is read-only (console.read.only).",
-            )),
-            false => Ok(()),
+            ))
+        } else {
+            Ok(())
         }
     }
 
@@ -229,12 +229,13 @@ impl ConsolePort {
         })?;
         let decision = console.map(|it| may_control(&it, caller)).transpose()?;
         let of_session = self.sessions.may_control(session_id(head), decision);
-        match decision.unwrap_or(of_session || !self.settings.needs_login) {
-            true => Ok(()),
-            false => Err(Failure::new(
+        if decision.unwrap_or(of_session || !self.settings.needs_login) {
+            Ok(())
+        } else {
+            Err(Failure::new(
                 "CLUSTER_AUTHORIZATION_FAILED",
                 "The controls need the permission Alter on the cluster.",
-            )),
+            ))
         }
     }
 
@@ -253,7 +254,8 @@ impl ConsolePort {
     }
 
     async fn caller(&self, head: &Parts, console: Option<&Console>) -> Result<Caller, Failure> {
-        let (peer, logins) = (peer(head), console.map(|it| &it.logins));
+        let peer = peer(head);
+        let logins = console.map(|it| &it.logins);
         let checked = console.map_or(Ok(()), Console::check_logins);
         checked.map_err(Failure::closed)?;
         let principal = match logins {

@@ -41,7 +41,8 @@ pub(super) struct Sessions(Mutex<HashMap<String, Session>>);
 impl Sessions {
     /// Returns the id of the new session, which begins with that of the node.
     pub(super) fn open(&self, node: NodeId, principal: Principal, login: Login) -> String {
-        let (mut sessions, now) = (self.0.lock(), clock::now());
+        let mut sessions = self.0.lock();
+        let now = clock::now();
         sessions.retain(|_, it| now - it.used < UNUSED_MAX);
         let own = sessions
             .values()
@@ -88,7 +89,8 @@ impl Sessions {
 
     /// The principal of a session, and its credentials if they are due for a check.
     fn find(&self, id: &str) -> Option<(Principal, Option<Login>)> {
-        let (mut sessions, now) = (self.0.lock(), clock::now());
+        let mut sessions = self.0.lock();
+        let now = clock::now();
         let session = sessions
             .get_mut(id)
             .filter(|it| now - it.used < UNUSED_MAX)?;

@@ -58,13 +58,14 @@ impl PortSettings {
 
     /// Fails with the way out if the port would open the cluster to other machines.
     pub fn check_open(&self) -> Result<(), &'static str> {
-        match self.is_closed {
-            true => Err(
+        if self.is_closed {
+            Err(
                 "the console has no login, and other machines could reach its address. Let it \
                 listen on 127.0.0.1, give the node a listener with logins, or set \
                 console.allow.anonymous=true",
-            ),
-            false => Ok(()),
+            )
+        } else {
+            Ok(())
         }
     }
 }

@@ -49,7 +49,8 @@ mod tests {
 
     #[test]
     fn a_large_response_has_room_only_after_the_others_are_sent() {
-        let (unsent, large) = (Unsent::new(), || " ".repeat(20 << 20));
+        let unsent = Unsent::new();
+        let large = || " ".repeat(20 << 20);
         let first = unsent.admit(large()).unwrap();
         assert!(unsent.admit(large()).is_err() && unsent.admit("{}".to_owned()).is_ok());
         drop(first);

@@ -17,9 +17,10 @@ const DEBUGGING_REPLICA_ID: i32 = -2;
 
 /// The offset up to which a consumer may read.
 pub(in crate::data) fn consumer_isolation(reads_committed: bool) -> FetchIsolation {
-    match reads_committed {
-        true => FetchIsolation::TxnCommitted,
-        false => FetchIsolation::HighWatermark,
+    if reads_committed {
+        FetchIsolation::TxnCommitted
+    } else {
+        FetchIsolation::HighWatermark
     }
 }
 

@@ -183,7 +183,8 @@ fn read_conditions(
     request: &FetchRequest,
     rack: &ClientRack,
 ) -> ReadConditions {
-    let (state, authorizer) = (&request.replica_state, ctx.node.authorizer.as_ref());
+    let state = &request.replica_state;
+    let authorizer = ctx.node.authorizer.as_ref();
     ReadConditions {
         version: ctx.version,
         isolation_level: request.isolation_level,
@@ -300,9 +301,12 @@ impl PendingFetch {
     ) -> impl Iterator<Item = &'a Arc<WaitList>> {
         let replicas = partitions.iter().filter_map(|it| it.replica.as_ref().ok());
         let for_commits = replicas.clone().take_while(|_| self.needs_high_watermarks);
-        let waiting = replicas.map(|replica| match self.client.is_follower() {
-            true => replica.log_end_waiters(),
-            false => replica.waiters(),
+        let waiting = replicas.map(|replica| {
+            if self.client.is_follower() {
+                replica.log_end_waiters()
+            } else {
+                replica.waiters()
+            }
         });
         waiting.chain(for_commits.map(|replica| replica.waiters()))
     }
@@ -354,7 +358,8 @@ impl PendingFetch {
     }
 
     fn into_response(self, results: Vec<PartitionResult>) -> FetchResponseFrame {
-        let (ctx, session_use) = (&self.ctx, &self.session_use);
+        let ctx = &self.ctx;
+        let session_use = &self.session_use;
         if let Some(throttle) = &ctx.throttle {
             let bytes = results.iter().map(PartitionResult::record_bytes).sum();
             if let Some(millis) = throttle.hold_back_records(bytes) {

@@ -139,9 +139,10 @@ pub(super) fn resolve_partitions(
         if !is_decided {
             is_allowed = may_fetch(ctx, client, &requested);
         }
-        let replica = match is_allowed {
-            true => find_replica(ctx, &requested, &mut topic),
-            false => Err(ErrorCode::TopicAuthorizationFailed),
+        let replica = if is_allowed {
+            find_replica(ctx, &requested, &mut topic)
+        } else {
+            Err(ErrorCode::TopicAuthorizationFailed)
         };
         partitions.push(ResolvedPartition { requested, replica });
     }
@@ -180,7 +181,8 @@ pub(super) fn refuse_revoked(
     {
         return false;
     }
-    let (mut latest, mut has_refused) = (ctx.clone(), false);
+    let mut latest = ctx.clone();
+    let mut has_refused = false;
     latest.common.metadata = WorkerRef::new(ctx.node.metadata.borrow().clone());
     for topic in partitions.chunk_by_mut(|a, b| a.requested.topic_name == b.requested.topic_name) {
         if topic.iter().any(|it| it.replica.is_ok())

@@ -21,9 +21,10 @@ pub(super) struct ClientRack {
 impl ClientRack {
     pub(super) fn new(ctx: &RequestContext, rack: &str, is_consumer: bool) -> Self {
         let is_named = !rack.is_empty();
-        let nearby = match is_consumer && may_be_redirected(ctx, rack) {
-            true => brokers_in_rack(ctx, rack),
-            false => Vec::new(),
+        let nearby = if is_consumer && may_be_redirected(ctx, rack) {
+            brokers_in_rack(ctx, rack)
+        } else {
+            Vec::new()
         };
         Self { is_named, nearby }
     }

@@ -192,7 +192,8 @@ async fn read_partition(
     space: &mut ResponseSpace<'_>,
     received: Option<Instant>,
 ) -> Result<PartitionResult, ErrorCode> {
-    let (index, offset) = (requested.key.index, requested.position.fetch_offset);
+    let index = requested.key.index;
+    let offset = requested.position.fetch_offset;
     let role = check_access(partition, reader, requested.position.current_leader_epoch)?;
     let mut on_follower = None;
     if role.leader == partition.local_node {
@@ -211,9 +212,10 @@ async fn read_partition(
     }
     let epoch = role.leader_epoch;
     let outcome = read_log(requested, partition, reader, epoch, space, received).await;
-    match on_follower.is_some_and(|read| partition.was_truncated_during(read)) {
-        true => Err(ErrorCode::NotLeaderOrFollower),
-        false => outcome,
+    if on_follower.is_some_and(|read| partition.was_truncated_during(read)) {
+        Err(ErrorCode::NotLeaderOrFollower)
+    } else {
+        outcome
     }
 }
 
@@ -235,7 +237,8 @@ async fn read_log(
             return Err(ErrorCode::OffsetOutOfRange);
         }
         if partition.is_remote(position.fetch_offset) {
-            let (index, offsets) = (requested.key.index, partition.offsets());
+            let index = requested.key.index;
+            let offsets = partition.offsets();
             return Ok(PartitionResult::moved_to_tier(index, &offsets));
         }
         partition
@@ -335,7 +338,9 @@ async fn find_records(
     needs_aborted: bool,
     space: &mut ResponseSpace<'_>,
 ) -> Result<(LookupResult, Vec<AbortedTxn>), PartitionFault> {
-    let local = (space.throttle).locate_records(space.ctx, client, partition, range);
+    let local = space
+        .throttle
+        .locate_records(space.ctx, client, partition, range);
     let located = local.await?;
     let aborted = match &located {
         LookupResult::Slice(slice) if needs_aborted => {
@@ -394,7 +399,8 @@ fn diverging_epoch(
     }
     let log = partition.reader();
     let end = log.end_offset_of_epoch(LeaderEpoch(epoch));
-    let (end_epoch, end_offset) = (end.epoch.0, end.end_offset);
+    let end_epoch = end.epoch.0;
+    let end_offset = end.end_offset;
     if end_offset < 0 || end_epoch < 0 || position.fetch_offset < log.log_start_offset() {
         return Err(ErrorCode::OffsetOutOfRange);
     }

@@ -151,7 +151,8 @@ fn continue_session(
     }
     let now = clock::now();
     read.retain(|(partition, outcome)| {
-        let (requested, data) = (&partition.requested, &outcome.data);
+        let requested = &partition.requested;
+        let data = &outcome.data;
         let is_sent = session.must_send(&requested.key, data, outcome.record_bytes());
         if outcome.has_gap() {
             return true;

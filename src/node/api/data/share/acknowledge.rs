@@ -41,7 +41,8 @@ pub(crate) async fn share_acknowledge(
         request.group_id.as_deref(),
         request.member_id.as_deref(),
     )?;
-    let (shares, epoch) = (&ctx.broker.shares, request.share_session_epoch);
+    let shares = &ctx.broker.shares;
+    let epoch = request.share_session_epoch;
     if epoch == INITIAL_EPOCH {
         return Err(ErrorCode::InvalidShareSessionEpoch.into());
     }
@@ -125,7 +126,10 @@ impl Applied {
             (id, step)
         });
         let mut steps: Vec<_> = steps.collect();
-        if (steps.iter()).all(|(_, step)| matches!(step, Step::Refused(_) | Step::Empty)) {
+        if steps
+            .iter()
+            .all(|(_, step)| matches!(step, Step::Refused(_) | Step::Empty))
+        {
             steps.retain(|(_, step)| !matches!(step, Step::Empty));
         }
         Self(steps)

@@ -45,13 +45,16 @@ impl<'a> PartitionChecks<'a> {
         let topic = topic.ok_or(ErrorCode::UnknownTopicId)?;
         let decision = match self.decided {
             Some((decided, decision)) if decided == id => decision,
-            Some(_) | None => (self.ctx).authorize(Operation::Read, Resource::Topic(&topic.name)),
+            Some(_) | None => self
+                .ctx
+                .authorize(Operation::Read, Resource::Topic(&topic.name)),
         };
         self.decided = Some((id, decision));
         decision?;
-        match topic.partitions.contains_key(&index) {
-            true => Ok(()),
-            false => Err(ErrorCode::UnknownTopicOrPartition),
+        if topic.partitions.contains_key(&index) {
+            Ok(())
+        } else {
+            Err(ErrorCode::UnknownTopicOrPartition)
         }
     }
 }

@@ -69,7 +69,8 @@ pub(crate) async fn share_fetch(
         request.member_id.as_deref(),
     )?;
     let mode = check_limits(&request)?;
-    let (shares, epoch) = (&ctx.broker.shares, request.share_session_epoch);
+    let shares = &ctx.broker.shares;
+    let epoch = request.share_session_epoch;
     let wait = Duration::from_millis(request.max_wait_ms.try_into().unwrap_or(0));
     let arrival = clock::now();
     let deadline = arrival + wait;
@@ -94,11 +95,15 @@ pub(crate) async fn share_fetch(
         },
         _ => shares.continue_session(ids, epoch)?,
     };
-    let applied = match acknowledges {
-        true => Applied::new(&ctx, &session, &request.topics, request.is_renew_ack),
-        false => Applied::default(),
+    let applied = if acknowledges {
+        Applied::new(&ctx, &session, &request.topics, request.is_renew_ack)
+    } else {
+        Applied::default()
     };
-    let of_quota = (ctx.throttle.as_ref()).map_or(i32::MAX, |it| it.fetch_bytes_max());
+    let of_quota = ctx
+        .throttle
+        .as_ref()
+        .map_or(i32::MAX, |it| it.fetch_bytes_max());
     let of_broker = ctx.node.options.startup_config().fetch_max_bytes;
     let max_bytes = request.max_bytes.min(of_broker).min(of_quota);
     let mut fetch = PendingFetch {
@@ -170,13 +175,17 @@ impl PendingFetch {
     /// Changes the partitions of the session, and finds those that can be read.
     fn update_session(&mut self, request: &ShareFetchRequest) {
         let added = request.topics.iter().flat_map(|topic| {
-            (topic.partitions.iter()).map(|it| (topic.topic_id, it.partition_index))
+            topic
+                .partitions
+                .iter()
+                .map(|it| (topic.topic_id, it.partition_index))
         });
         let forgotten = request.forgotten_topics_data.iter();
         let forgotten =
             forgotten.flat_map(|it| it.partitions.iter().map(|index| (it.topic_id, *index)));
         self.session.update(added, forgotten);
-        let (ctx, partitions) = (&self.ctx, self.session.partitions());
+        let ctx = &self.ctx;
+        let partitions = self.session.partitions();
         let is_unknown = |((topic, index), _): &&(PartitionId, bool)| {
             ctx.image().partition_by_id(*topic, *index).is_none()
         };
@@ -189,11 +198,15 @@ impl PendingFetch {
             return;
         }
         let acquires = self.demand.max_records > 0 && self.max_bytes > 0 && !is_too_large;
-        let (mut checks, mut errors) = (PartitionChecks::new(ctx), Vec::new());
+        let mut checks = PartitionChecks::new(ctx);
+        let mut errors = Vec::new();
         for (id, is_new) in partitions {
-            let loaded = checks.check(id).and_then(|()| match acquires {
-                true => self.load(id).map(Some),
-                false => Ok(None),
+            let loaded = checks.check(id).and_then(|()| {
+                if acquires {
+                    self.load(id).map(Some)
+                } else {
+                    Ok(None)
+                }
             });
             match loaded {
                 Ok(loaded) => {
@@ -215,27 +228,29 @@ impl PendingFetch {
     fn load(&self, id: PartitionId) -> Result<Arc<LoadedPartition>, ErrorCode> {
         let broker = &self.ctx.broker;
         let replica = broker.replicas.hosted_partition(id.0, id.1);
-        let loaded = (broker.shares).load(&self.session, replica.map_err(partition_error)?);
+        let loaded = broker
+            .shares
+            .load(&self.session, replica.map_err(partition_error)?);
         loaded.map_err(|failure| to_refusal(failure).code)
     }
 
     async fn respond(mut self, applied: Applied) -> ShareFetchFrame {
         for (id, code, message) in applied.confirmed(&self.ctx).await {
             let (partition, _) = self.results.entry(id).or_default();
-            (
-                partition.acknowledge_error_code,
-                partition.acknowledge_error_message,
-            ) = (code, message);
+            partition.acknowledge_error_code = code;
+            partition.acknowledge_error_message = message;
         }
         if !self.checks.is_empty() {
             let checks = join_all(self.checks.iter_mut().map(watch::Receiver::changed));
             let _ = clock::timeout(CHECK_WAIT_MAX, checks).await;
         }
         let partitions = std::mem::take(&mut self.partitions);
-        let (throttle, mut throttle_ms) = (self.ctx.throttle.clone(), None);
+        let throttle = self.ctx.throttle.clone();
+        let mut throttle_ms = None;
         let hold_back = |bytes: u64| {
             let bytes = usize::try_from(bytes).unwrap_or(usize::MAX);
-            (throttle.as_ref())
+            throttle
+                .as_ref()
                 .and_then(|it| it.hold_back_records(bytes))
                 .unwrap_or(0)
         };
@@ -265,14 +280,16 @@ impl PendingFetch {
         match outcome {
             Ok(None) => {}
             Ok(Some(it)) => {
-                (partition.acquired_records, *records) = (it.acquired, Some(it.records))
+                partition.acquired_records = it.acquired;
+                *records = Some(it.records);
             }
             Err(code) => partition.error_code = code.code(),
         }
     }
 
     fn into_frame(self, throttle_time_ms: i32) -> ShareFetchFrame {
-        let (mut frame, mut referrals) = (ShareFetchFrame::default(), Referrals::default());
+        let mut frame = ShareFetchFrame::default();
+        let mut referrals = Referrals::default();
         let response = &mut frame.response;
         for (id, (mut partition, records)) in self.results {
             partition.partition_index = id.1;

@@ -144,7 +144,8 @@ impl Instances {
         let instance = self.request_received(sender, now);
         let pace = &mut instance.pace;
         if pace.is_due(&instance.subscription, now) {
-            (pace.last_accepted, pace.has_pushed) = (Some(now), false);
+            pace.last_accepted = Some(now);
+            pace.has_pushed = false;
         } else if !pace.must_ask_again {
             return Err(ErrorCode::ThrottlingQuotaExceeded);
         }
@@ -192,9 +193,10 @@ impl Instances {
         let Some(instance) = instance else {
             return Dropped::default();
         };
-        let previous: &[Series] = match instance.client.omits_unchanged_counters() {
-            true => &instance.series,
-            false => &[],
+        let previous: &[Series] = if instance.client.omits_unchanged_counters() {
+            &instance.series
+        } else {
+            &[]
         };
         let count_max = series_max(&instance.client, &sender.user);
         let (series, mut dropped) = merge(previous, pushed, count_max);
@@ -357,7 +359,8 @@ impl Instance {
             return Err(ErrorCode::InvalidRequest);
         }
         if !pace.has_pushed || pace.is_due(&self.subscription, now) {
-            (pace.last_accepted, pace.has_pushed) = (Some(now), true);
+            pace.last_accepted = Some(now);
+            pace.has_pushed = true;
         } else if !push.is_terminating {
             return Err(ErrorCode::ThrottlingQuotaExceeded);
         }
@@ -365,16 +368,18 @@ impl Instance {
             return Err(ErrorCode::UnknownSubscriptionId);
         }
         push.codec.ok_or(ErrorCode::UnsupportedCompressionType)?;
-        match push.is_too_large {
-            true => Err(ErrorCode::TelemetryTooLarge),
-            false => Ok(()),
+        if push.is_too_large {
+            Err(ErrorCode::TelemetryTooLarge)
+        } else {
+            Ok(())
         }
     }
 
     fn replace_series(&mut self, series: Vec<Series>, memory: &mut SeriesMemory) {
         let bytes = series.iter().map(Series::bytes).sum();
         memory.resize(&self.owner, self.series_bytes, bytes);
-        (self.series, self.series_bytes) = (series.into(), bytes);
+        self.series = series.into();
+        self.series_bytes = bytes;
     }
 }
 

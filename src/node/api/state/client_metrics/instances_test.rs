@@ -148,7 +148,8 @@ fn a_client_is_selected_if_all_patterns_match_whole_properties() {
     ] {
         assert_eq!(selects(condition, &ann), expected, "{condition}");
     }
-    (ann.software, ann.address) = (None, "[fe80::a]:1".parse().unwrap());
+    ann.software = None;
+    ann.address = "[fe80::a]:1".parse().unwrap();
     assert!(selects("client_software_name=unknown", &ann));
     assert!(selects("client_source_address=fe80:0:0:0:0:0:0:a", &ann));
 }
@@ -170,7 +171,8 @@ fn a_long_property_is_cut_and_matches_no_pattern() {
 
 #[test]
 fn requests_are_throttled_for_one_interval_except_for_the_first_push() {
-    let (mut story, ann) = (story(), client(1));
+    let mut story = story();
+    let ann = client(1);
     story.asks(&ann).unwrap();
     assert_eq!(story.asks(&ann), Err(ThrottlingQuotaExceeded));
     story.sleeps_ms(500);
@@ -187,7 +189,8 @@ fn requests_are_throttled_for_one_interval_except_for_the_first_push() {
 
 #[test]
 fn series_end_with_their_subscription_and_outlast_other_changes() {
-    let (mut story, ann) = (story(), client(1));
+    let mut story = story();
+    let ann = client(1);
     story.pushes_value(&ann, 1.0);
     let outdated = story.valid_push(&ann);
     story.has_subscriptions(&["metrics:* interval.ms:2000"]);
@@ -202,7 +205,8 @@ fn series_end_with_their_subscription_and_outlast_other_changes() {
 
 #[test]
 fn a_push_is_discarded_if_its_subscription_ends_while_it_is_decoded() {
-    let (mut story, ann) = (story(), client(1));
+    let mut story = story();
+    let ann = client(1);
     story.pushes_value(&ann, 1.0);
     story.sleeps_ms(1000);
     let push = story.valid_push(&ann);
@@ -216,7 +220,8 @@ fn a_push_is_discarded_if_its_subscription_ends_while_it_is_decoded() {
 
 #[test]
 fn a_terminating_push_ends_the_series() {
-    let (mut story, ann) = (story(), client(1));
+    let mut story = story();
+    let ann = client(1);
     story.pushes_value(&ann, 1.0);
     let last = Push {
         is_terminating: true,
@@ -248,7 +253,8 @@ fn a_silent_client_expires_after_three_intervals_and_at_least_a_minute() {
 
 #[test]
 fn an_instance_ends_with_the_connection_of_its_last_request() {
-    let (mut story, first) = (story(), client(1));
+    let mut story = story();
+    let first = client(1);
     let second = Sender {
         connection: client(2).connection,
         ..client(1)
@@ -263,7 +269,8 @@ fn an_instance_ends_with_the_connection_of_its_last_request() {
 
 #[test]
 fn a_user_cannot_touch_the_instance_of_another() {
-    let (mut story, ann) = (story(), client(1));
+    let mut story = story();
+    let ann = client(1);
     let eve = Sender {
         user: "eve".into(),
         connection: client(2).connection,
@@ -278,8 +285,10 @@ fn a_user_cannot_touch_the_instance_of_another() {
 
 #[test]
 fn a_client_with_long_labels_has_fewer_series() {
-    let (mut story, mut ann) = (story(), client(1));
-    (ann.client.id, ann.user) = ("i".repeat(30_000).into(), "u".repeat(300).into());
+    let mut story = story();
+    let mut ann = client(1);
+    ann.client.id = "i".repeat(30_000).into();
+    ann.user = "u".repeat(300).into();
     let mut metrics: Vec<_> = (1..1000)
         .map(|it| gauge(&format!("m{it}"), &[("topic", "t")], 1.0))
         .collect();
@@ -292,7 +301,8 @@ fn a_client_with_long_labels_has_fewer_series() {
 
 #[test]
 fn a_counter_ends_when_a_push_lacks_it() {
-    let (mut story, ann) = (story(), client_with_software("apache-kafka-java"));
+    let mut story = story();
+    let ann = client_with_software("apache-kafka-java");
     story.pushes(&ann, &[counter("c", &[], 5.0)]).unwrap();
     story.sleeps_ms(1000);
     story.pushes_value(&ann, 1.0);
@@ -301,7 +311,8 @@ fn a_counter_ends_when_a_push_lacks_it() {
 
 #[test]
 fn only_a_counter_whose_name_franz_go_omits_keeps_its_value() {
-    let (mut story, ann) = (story(), client_with_software("kgo"));
+    let mut story = story();
+    let ann = client_with_software("kgo");
     let of_topic = |topic| counter("read", &[("topic", topic)], 1.0);
     let first = [
         counter("c", &[], 5.0),
@@ -318,7 +329,8 @@ fn only_a_counter_whose_name_franz_go_omits_keeps_its_value() {
 
 #[test]
 fn new_counters_in_every_push_do_not_pile_up() {
-    let (mut story, ann) = (story(), client_with_software("kgo"));
+    let mut story = story();
+    let ann = client_with_software("kgo");
     for round in 0..3 {
         let counters = (0..900).map(|it| counter(&format!("c{round}.{it}"), &[], 1.0));
         story.pushes(&ann, &counters.collect::<Vec<_>>()).unwrap();
@@ -376,7 +388,8 @@ fn full_memory_costs_the_newest_instances_of_the_largest_client_id_of_the_larges
     let mut push = |number, user: &str, id: &str| {
         story.sleeps_ms(20);
         let mut sender = client(number);
-        (sender.user, sender.client.id) = (user.into(), id.into());
+        sender.user = user.into();
+        sender.client.id = id.into();
         let dropped = story.sends(&sender, story.valid_push(&sender), &large);
         dropped.map(|it| (it.count, it.first_reason)).unwrap()
     };

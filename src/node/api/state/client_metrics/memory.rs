@@ -37,7 +37,8 @@ impl SeriesMemory {
             return;
         }
         let change = |sum| sum + after - before;
-        let (user, client_id) = (&owner.user, &owner.client_id);
+        let user = &owner.user;
+        let client_id = &owner.client_id;
         self.bytes = change(self.bytes);
         self.users.update(&(), user, change);
         self.client_ids.update(user, client_id, change);

@@ -211,7 +211,8 @@ impl ClientMetrics {
             instances.connection_ended(connection);
         } else if !is_watched && instances.has_connection(connection) {
             drop(instances);
-            let (this, mut end) = (self.clone(), origin.session.end.watch());
+            let this = self.clone();
+            let mut end = origin.session.end.watch();
             origin.tasks.spawn_until_stopped("telemetry", async move {
                 while end.changed().await.is_ok() {}
                 this.instances.lock().connection_ended(connection);

@@ -59,9 +59,10 @@ pub struct Series {
 
 impl Series {
     pub fn kind(&self) -> MetricKind {
-        match self.name.ends_with(COUNTER_SUFFIX) {
-            true => MetricKind::Counter,
-            false => MetricKind::Gauge,
+        if self.name.ends_with(COUNTER_SUFFIX) {
+            MetricKind::Counter
+        } else {
+            MetricKind::Gauge
         }
     }
 
@@ -241,7 +242,8 @@ impl Selection {
     /// Builds series until `bytes_left` is used up. A point that is left out is charged too, since
     /// it costs a copy of the labels of its resource, which the client has sent only once.
     fn into_series(self, mut bytes_left: usize) -> Result<PushedSeries, DecodeError> {
-        let (mut values, mut dropped) = (BTreeMap::new(), self.dropped);
+        let mut values = BTreeMap::new();
+        let mut dropped = self.dropped;
         for point in self.points.into_values() {
             if bytes_left == 0 {
                 dropped.add(DropReason::ClientLimit);
@@ -327,17 +329,21 @@ fn series_name(metric: &[u8], kind: MetricKind) -> Option<String> {
 fn label_name(key: &[u8]) -> String {
     let name = identifier(key);
     let mut reserved = CLIENT_LABELS.iter().chain(&PROMETHEUS_LABELS);
-    match name.starts_with(|c: char| c.is_ascii_alphabetic()) && reserved.all(|it| *it != name) {
-        true => name,
-        false => format!("exported_{name}"),
+    if name.starts_with(|c: char| c.is_ascii_alphabetic()) && reserved.all(|it| *it != name) {
+        name
+    } else {
+        format!("exported_{name}")
     }
 }
 
 /// Replaces all but letters and digits of ASCII by underscores.
 fn identifier(text: &[u8]) -> String {
-    let convert = |byte: &u8| match byte.is_ascii_alphanumeric() {
-        true => char::from(*byte),
-        false => '_',
+    let convert = |byte: &u8| {
+        if byte.is_ascii_alphanumeric() {
+            char::from(*byte)
+        } else {
+            '_'
+        }
     };
     text.iter().map(convert).collect()
 }

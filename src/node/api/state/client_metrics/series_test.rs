@@ -200,7 +200,8 @@ fn a_bad_character_becomes_one_byte() {
 
 #[test]
 fn points_that_are_left_out_pay_for_the_labels_of_their_resource() {
-    let (keys, long) = (["a", "b", "c", "d", "e", "f", "g", "h"], "v".repeat(255));
+    let keys = ["a", "b", "c", "d", "e", "f", "g", "h"];
+    let long = "v".repeat(255);
     let resource = keys.map(|key| (key, long.as_str()));
     let long_key = "k".repeat(65);
     // Duplicates, points with a refused label, and duplicates without the labels of the resource.
@@ -275,7 +276,8 @@ fn mutated_payloads_are_refused_or_give_valid_series() {
     for _ in 0..5000 {
         let mut bytes = original.clone();
         for _ in 0..=rng.next_below(3) {
-            let (at, byte) = (rng.next_below(bytes.len()), rng.next_u64().to_le_bytes()[0]);
+            let at = rng.next_below(bytes.len());
+            let byte = rng.next_u64().to_le_bytes()[0];
             match rng.next_below(8) {
                 0 => bytes.insert(at, byte),
                 1 => bytes.truncate(at + 1),

@@ -156,7 +156,8 @@ impl Subscriptions {
     }
 
     pub(super) fn of_client(&self, client: &Client) -> ClientSubscription {
-        let (mut metrics, mut interval_ms) = (Vec::new(), INTERVAL_MS_MAX);
+        let mut metrics = Vec::new();
+        let mut interval_ms = INTERVAL_MS_MAX;
         let mut known = HashSet::new();
         for subscription in self.usable.iter().filter(|it| it.selects(client)) {
             let new = subscription.metrics.iter().filter(|it| known.insert(*it));

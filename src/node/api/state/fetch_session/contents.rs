@@ -28,9 +28,10 @@ impl FetchSessionCache {
         let by_id = session.lock().uses_topic_ids;
         let mut named: HashSet<_> = requested::forgotten_partitions(request, by_id).collect();
         for topic in &request.topics {
-            let key = match by_id {
-                true => TopicKey::Id(TopicId(topic.topic_id.into())),
-                false => TopicKey::Name(topic.topic.as_str().into()),
+            let key = if by_id {
+                TopicKey::Id(TopicId(topic.topic_id.into()))
+            } else {
+                TopicKey::Name(topic.topic.as_str().into())
             };
             named.extend(topic.partitions.iter().map(|it| RequestedKey {
                 topic: key.clone(),

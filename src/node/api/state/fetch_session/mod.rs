@@ -204,7 +204,8 @@ impl FetchSessionCache {
         image: &MetadataImage,
         now: Instant,
     ) -> Result<FetchContext, ErrorCode> {
-        let (id, epoch) = (request.session_id, request.session_epoch);
+        let id = request.session_id;
+        let epoch = request.session_epoch;
         if epoch == INITIAL_EPOCH || epoch == FINAL_EPOCH {
             // A full fetch request closes the session that it names.
             self.close(id);
@@ -265,7 +266,8 @@ impl FetchSessionCache {
         user: &Principal,
         more: usize,
     ) -> bool {
-        let (mut all, mut own) = (more, more);
+        let mut all = more;
+        let mut own = more;
         for slot in cache.values().filter(|it| it.is_follower == is_follower) {
             let size = slot.last_use.lock().size;
             all += size;

@@ -240,7 +240,8 @@ fn a_partition_that_returned_records_moves_behind_the_others() {
 #[test]
 fn a_full_cache_evicts_only_sessions_unused_for_two_minutes() {
     let mut story = scenario(2);
-    let (first, second) = (story.open_session(1), story.open_session(1));
+    let first = story.open_session(1);
+    let second = story.open_session(1);
     story.advance_clock(120);
     assert_eq!(story.open_session(100), NO_SESSION);
     story.continue_session(second, 1);
