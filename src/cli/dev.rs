@@ -164,7 +164,8 @@ async fn serve(
             args.http
         );
     }
-    let (servers, url) = (cluster.bootstrap_servers(), control.url());
+    let servers = cluster.bootstrap_servers();
+    let url = control.url();
     let server = control.serve(cluster.clone());
     let _server = server.map_err(|why| format!("the control API cannot listen: {why}"))?;
     let mut addresses = format!("BOOTSTRAP_SERVERS={servers}\nCONTROL_URL={url}\n");

@@ -193,7 +193,9 @@ pub(crate) fn run() -> ExitCode {
         Ok(config) => config,
         Err(why) => return fail(&why),
     };
-    (start.shortcuts).warn_of_kafka_defaults(&start.options, &config);
+    start
+        .shortcuts
+        .warn_of_kafka_defaults(&start.options, &config);
     limits::raise_open_file_limit();
     let runtime = tokio::runtime::Builder::new_multi_thread()
         .enable_all()
@@ -250,9 +252,10 @@ fn run_tool(words: &[String]) -> ExitCode {
             "error: unrecognized subcommand '{name}'; write '{stem}'"
         ));
     };
-    let invocation = match name.starts_with("kafka-") || name.ends_with(".sh") {
-        true => Invocation::Script,
-        false => Invocation::Command,
+    let invocation = if name.starts_with("kafka-") || name.ends_with(".sh") {
+        Invocation::Script
+    } else {
+        Invocation::Command
     };
     script
         .run(arguments, invocation)

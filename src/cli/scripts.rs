@@ -132,9 +132,10 @@ impl Script {
 pub(super) fn list() -> String {
     let lines = SCRIPTS.map(Script).map(|script| {
         let file = format!("{}.sh", script.0);
-        match script.tool().is_some() || script.is_storage() || script.is_server_stop() {
-            true => format!("{file:37}barnabas {}\n", script.command()),
-            false => format!("{file:37}not built in: {}\n", script.substitute()),
+        if script.tool().is_some() || script.is_storage() || script.is_server_stop() {
+            format!("{file:37}barnabas {}\n", script.command())
+        } else {
+            format!("{file:37}not built in: {}\n", script.substitute())
         }
     });
     lines.concat()

@@ -56,7 +56,8 @@ pub(super) fn run(words: &[String]) -> Result<ExitCode, String> {
         print_line("No kafka server to stop");
         return Ok(ExitCode::FAILURE);
     }
-    let (mut has_stopped, mut failures) = (false, Vec::new());
+    let mut has_stopped = false;
+    let mut failures = Vec::new();
     for node in &nodes {
         match stop_if_chosen(node, &args, signal) {
             Ok(is_chosen) => has_stopped |= is_chosen,
@@ -143,9 +144,12 @@ fn given_options(node: &Process) -> Result<OptionValues, String> {
 /// of a node of another release.
 fn values_of<'a>(words: &'a [String], option: &'a str) -> impl Iterator<Item = &'a str> {
     let pairs = words.iter().zip(words.iter().skip(1));
-    pairs.filter_map(move |(previous, word)| match previous == option {
-        true => Some(word.as_str()),
-        false => word.strip_prefix(option)?.strip_prefix('='),
+    pairs.filter_map(move |(previous, word)| {
+        if previous == option {
+            Some(word.as_str())
+        } else {
+            word.strip_prefix(option)?.strip_prefix('=')
+        }
     })
 }
 

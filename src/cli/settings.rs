@@ -197,7 +197,8 @@ fn keep_replaced_directories(settings: &mut Vec<Setting>, has_file: bool) {
         directories.find(|dir| directory_presence(dir) == DirectoryState::Formatted)
     };
     if let (None, Some(kept)) = (formatted_directory(true), formatted_directory(false)) {
-        let (variable, dir) = (&replacement.origin, &replacement.value);
+        let variable = &replacement.origin;
+        let dir = &replacement.value;
         warn!("{variable} is ignored: {dir} is empty and {kept} has data; move the data to use it");
         settings.retain(|it| !is_replacement(it));
     }

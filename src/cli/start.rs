@@ -36,9 +36,10 @@ pub(super) struct Shortcuts {
 }
 
 fn parse_directory(text: &str) -> Result<String, &'static str> {
-    match text.trim().is_empty() || text.contains(',') {
-        true => Err("it must be one directory; --override log.dirs=A,B names several"),
-        false => Ok(text.to_owned()),
+    if text.trim().is_empty() || text.contains(',') {
+        Err("it must be one directory; --override log.dirs=A,B names several")
+    } else {
+        Ok(text.to_owned())
     }
 }
 
@@ -79,7 +80,8 @@ impl Shortcuts {
         } = self;
         let mut addresses = settings.iter().filter(|it| it.name.ends_with("listeners"));
         if let (Some(_), Some(other)) = (port, addresses.next()) {
-            let (name, origin) = (&other.name, &other.origin);
+            let name = &other.name;
+            let origin = &other.origin;
             return Err(format!(
                 "--port cannot be combined with {name} ({origin}): change the port there"
             ));
@@ -110,7 +112,8 @@ impl Shortcuts {
                     "--override {name} contradicts another flag, which sets it to {value}"
                 ));
             }
-            let (name, origin) = (name.to_owned(), Origin::CommandLine);
+            let name = name.to_owned();
+            let origin = Origin::CommandLine;
             settings.push(Setting {
                 name,
                 value,

@@ -224,7 +224,8 @@ fn warn_of_new_brokers(cut: &Cut, layout: &Layout) {
 }
 
 fn warn_of_topics(cut: &Cut, layout: &Layout) {
-    let (saved, count) = (cut.image().unwrap_or_default(), layout.brokers.len());
+    let saved = cut.image().unwrap_or_default();
+    let count = layout.brokers.len();
     if saved
         .topics
         .iter()

@@ -41,7 +41,8 @@ pub(super) async fn check_stopped(source: &Source<'_>, writer: &Writer) -> Resul
 
 /// Waits for the next cut only if a busy cluster wrote one moments ago.
 async fn saves_another_cut(source: &Source<'_>) -> bool {
-    let (catalog, interval_ms) = (&source.catalog, source.config.backup_interval_ms.into());
+    let catalog = &source.catalog;
+    let interval_ms = source.config.backup_interval_ms.into();
     let left_ms = catalog.wait_for_next_cut_ms(interval_ms).min(WATCH_MS_MAX);
     let end = clock::now() + Duration::from_millis(left_ms.unsigned_abs());
     if left_ms > 0 {
@@ -65,7 +66,8 @@ async fn is_running(config: &BrokerConfig, writer: &Writer) -> Result<bool, Stri
     if writer.port == 0 {
         return Ok(false);
     }
-    let (listener, mut security) = (&config.endpoints.inter_broker, Security::default());
+    let listener = &config.endpoints.inter_broker;
+    let mut security = Security::default();
     if config
         .endpoints
         .protocol(listener)
@@ -74,7 +76,8 @@ async fn is_running(config: &BrokerConfig, writer: &Writer) -> Result<bool, Stri
         let options = TlsOptions::of_listener(config, listener).map_err(|why| why.message)?;
         security.tls = Some(tls::client_config(&options).map_err(|why| why.to_string())?);
     }
-    let (address, process) = ((writer.host.as_str(), writer.port), writer.incarnation_id);
+    let address = (writer.host.as_str(), writer.port);
+    let process = writer.incarnation_id;
     let check = Connection::check_process_at(address, &security, CLIENT_ID, PROBE_TIMEOUT, process);
     let is_running = match check.await {
         Ok(route) => route.is_some_and(|it| it != Route::OtherProcess),

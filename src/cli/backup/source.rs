@@ -70,10 +70,8 @@ impl<'a> Source<'a> {
                 Err(fault) => return Err(self.explain(fault, name).await),
             }
         }
-        let (store, all) = (
-            &self.store,
-            self.catalog.choices(None, self.args.allow_incomplete),
-        );
+        let store = &self.store;
+        let all = self.catalog.choices(None, self.args.allow_incomplete);
         Err(match (all.iter().map(|it| it.time_ms).min(), self.topic) {
             _ if self.catalog.cuts.is_empty() => format!(
                 "{store} has no backup: check {URL_OPTION}, and that the brokers have backup.enable=true"
@@ -128,7 +126,8 @@ impl<'a> Source<'a> {
 
     /// Downloads a small backup. Returns whether it has.
     pub(super) async fn read_if_small(&self, cut: &Cut) -> Result<bool, Fault> {
-        let (selection, (nowhere, _)) = (Selection::new(cut, self.topic), mpsc::channel(1));
+        let selection = Selection::new(cut, self.topic);
+        let (nowhere, _) = mpsc::channel(1);
         let is_small = selection.bytes() + selection.segment_bytes() <= PLAN_BYTES_MAX;
         if is_small {
             selection.read(&self.archive, nowhere, &|_, _| {}).await?;
@@ -139,7 +138,8 @@ impl<'a> Source<'a> {
 
     /// A restore leaves remote segments where they are, and reads them only if that takes little time.
     pub(super) async fn check_small_segments(&self, cut: &Cut) -> Result<(), Fault> {
-        let (selection, (nowhere, _)) = (Selection::new(cut, self.topic), mpsc::channel(1));
+        let selection = Selection::new(cut, self.topic);
+        let (nowhere, _) = mpsc::channel(1);
         if self.args.allow_incomplete || selection.segment_bytes() > PLAN_BYTES_MAX {
             return Ok(());
         }
@@ -200,10 +200,8 @@ impl<'a> Source<'a> {
     }
 
     pub(super) fn describe(&self, cut: &Cut) -> String {
-        let (selection, all) = (
-            Selection::new(cut, self.topic),
-            self.catalog.choices(None, true),
-        );
+        let selection = Selection::new(cut, self.topic);
+        let all = self.catalog.choices(None, true);
         let complete = self.catalog.choices(None, false);
         let mut lines = vec![
             format!(

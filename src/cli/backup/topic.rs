@@ -161,10 +161,8 @@ impl<'a> NewLogs<'a> {
 
     /// The topic as it is created, and its saved options.
     fn plan(&self, selection: &Selection<'_>) -> Result<(NewTopic, Options), String> {
-        let (image, saved) = (
-            selection.cut.image().map_err(|why| why.to_string())?,
-            &selection.logs[0].partition,
-        );
+        let image = selection.cut.image().map_err(|why| why.to_string())?;
+        let saved = &selection.logs[0].partition;
         let own = image.configs.options_of(&Resource::topic(&saved.name));
         let mut own = own.map(|it| Options::clone(it)).unwrap_or_default();
         own.retain(|name, _| !name.ends_with(".replication.throttled.replicas"));
@@ -242,8 +240,8 @@ impl<'a> NewLogs<'a> {
         source: &Source<'_>,
         selection: &Selection<'_>,
     ) -> Result<(), Failure> {
-        let ((sender, mut receiver), mut ends) =
-            (mpsc::channel::<Batches>(1), vec![0; selection.logs.len()]);
+        let (sender, mut receiver) = mpsc::channel::<Batches>(1);
+        let mut ends = vec![0; selection.logs.len()];
         let read = async {
             selection
                 .read_segments(
@@ -276,8 +274,9 @@ impl<'a> NewLogs<'a> {
         };
         tokio::try_join!(async { read.await.map_err(Failure::Backup) }, write)?;
         for (log, after) in selection.logs.iter().zip(ends) {
-            let (partition, log_start, end) =
-                (log.partition.partition, log.log_start, log.copy.end);
+            let partition = log.partition.partition;
+            let log_start = log.log_start;
+            let end = log.copy.end;
             self.append(Append {
                 partition,
                 after,
@@ -291,7 +290,8 @@ impl<'a> NewLogs<'a> {
     }
 
     async fn append(&mut self, mut append: Append) -> Result<(), Failure> {
-        let (mut retries, mut why) = (Retries::new(PATIENCE), "it has no leader".to_owned());
+        let mut retries = Retries::new(PATIENCE);
+        let mut why = "it has no leader".to_owned();
         loop {
             if let Some((id, leader)) = self.id.zip(self.leaders.get(&append.partition).copied()) {
                 append.topic = id;

@@ -57,8 +57,10 @@ pub(super) async fn check(
         EndpointType::Broker => "broker",
         EndpointType::Controller => "controller",
     };
-    let (mut checked, mut lists_resources) = (Vec::new(), true);
-    let (mut may_lose_acls, mut obstacle) = (false, None);
+    let mut checked = Vec::new();
+    let mut lists_resources = true;
+    let mut may_lose_acls = false;
+    let mut obstacle = None;
     // A node that is down is a finding, and needs no patience.
     let attempts = admin.set_attempts(Attempts::Single);
     for id in admin.node_ids() {
@@ -108,15 +110,16 @@ async fn cluster_id(admin: &mut Admin) -> Result<Option<String>, ClientError> {
 
 /// Names what was left out because the command line has only brokers, or only controllers.
 pub(super) fn note_other_role(has_brokers: bool, report: &mut Report) {
-    let (problem, remedy) = match has_brokers {
-        true => (
+    let (problem, remedy) = if has_brokers {
+        (
             "brokers do not describe the options of separate controllers",
             "If the cluster has such nodes, check them with --bootstrap-controller.",
-        ),
-        false => (
+        )
+    } else {
+        (
             "controllers do not list topics, groups or the options of separate brokers",
             "Check these with --bootstrap-server.",
-        ),
+        )
     };
     report.add(Severity::Note, "the running nodes", problem, remedy);
 }
@@ -139,9 +142,10 @@ async fn connect(
     let connected = Cluster::connect_to(kind, options).await;
     connected.map(Admin::new).map_err(|error| {
         let denial = ErrorCode::ClusterAuthorizationFailed;
-        let remedy = match matches!(error, ClientError::Refused { code, .. } if code == denial) {
-            true => CHECK_CONTROLLERS_AGAIN,
-            false => remedy_for_connection(&error),
+        let remedy = if matches!(error, ClientError::Refused { code, .. } if code == denial) {
+            CHECK_CONTROLLERS_AGAIN
+        } else {
+            remedy_for_connection(&error)
         };
         (error.to_string(), remedy)
     })
@@ -200,11 +204,12 @@ async fn check_node(
     let entries = admin.describe_configs(&node, Keys::All).await?.remove(0);
     let config = check_options(entries.map_err(|it| with_code(&it))?, place, report);
     // Barnabas does not start with a log that a plug-in has tiered.
-    let obstacle = match versions.is_barnabas {
-        true => config
+    let obstacle = if versions.is_barnabas {
+        config
             .filter(|it| it.remote_store().is_none())
-            .map(|_| Obstacle::NoStore),
-        false => Some(Obstacle::Plugin),
+            .map(|_| Obstacle::NoStore)
+    } else {
+        Some(Obstacle::Plugin)
     };
     Ok((versions, obstacle))
 }
@@ -331,16 +336,15 @@ async fn check_resources(
         report_unread(&format!("broker {id}"), why, report);
     }
     // Metadata omits the topics that the user may not describe, so it is the second choice.
-    let mut resources = match lists_resources {
-        true => list_resources(admin).await?,
-        false => {
-            let problem = "a broker before Kafka 4.1 lists no groups with options, and only the \
+    let mut resources = if lists_resources {
+        list_resources(admin).await?
+    } else {
+        let problem = "a broker before Kafka 4.1 lists no groups with options, and only the \
                            topics that the user may describe";
-            let remedy = "Use a user who may describe all topics, or check the file of a node.";
-            report.add(Severity::Warning, "topics and groups", problem, remedy);
-            let topics = metadata.topics.iter();
-            topics.map(|it| Resource::topic(&it.name)).collect()
-        }
+        let remedy = "Use a user who may describe all topics, or check the file of a node.";
+        report.add(Severity::Warning, "topics and groups", problem, remedy);
+        let topics = metadata.topics.iter();
+        topics.map(|it| Resource::topic(&it.name)).collect()
     };
     resources.sort_unstable();
     let mut topics = 0;

@@ -60,10 +60,10 @@ fn check_settings(start: &StartArgs, file: &str, mut settings: Vec<Setting>, rep
     let mut options = NodeOptions {
         node: file.to_owned(),
         values: last_values(&settings),
-        places: (settings
+        places: settings
             .iter()
-            .map(|it| (it.name.clone(), it.origin.to_string())))
-        .collect(),
+            .map(|it| (it.name.clone(), it.origin.to_string()))
+            .collect(),
         is_file: true,
         ..NodeOptions::default()
     };
@@ -190,9 +190,10 @@ fn check_directories(config: &BrokerConfig, rehearsal: &Rehearsal, report: &mut 
             ),
             Ok(Some(_)) => check_access(dir, report),
             Ok(None) => report.add(
-                match rehearsal.cannot_format {
-                    true => Severity::Unchecked,
-                    false => Severity::Warning,
+                if rehearsal.cannot_format {
+                    Severity::Unchecked
+                } else {
+                    Severity::Warning
                 },
                 dir,
                 "the directory is not formatted, so no stored levels or topics were checked in it",
@@ -307,7 +308,8 @@ mod tests {
             (31, "10.0.0.1", "warnings: 0."),
             (32, "10.0.0.0/8", "warnings: 0."),
         ] {
-            let (mut image, mut report) = (MetadataImage::default(), Report::default());
+            let mut image = MetadataImage::default();
+            let mut report = Report::default();
             let record = Record::FeatureLevel(FeatureLevelRecord {
                 name: "metadata.version".to_owned(),
                 feature_level: level,

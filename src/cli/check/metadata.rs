@@ -77,9 +77,10 @@ pub(super) fn check_resource(resource: &Resource, own: &OptionValues, report: &m
             && key.default_text() != Some(value)
         {
             let problem = format!("the {kind} option {name} has no effect, because {reason}");
-            match advice::is_harmless(key) {
-                true => report.add(Severity::Note, &place, problem, advice::for_key(key)),
-                false => report.add(Severity::Warning, &place, problem, remove),
+            if advice::is_harmless(key) {
+                report.add(Severity::Note, &place, problem, advice::for_key(key))
+            } else {
+                report.add(Severity::Warning, &place, problem, remove)
             }
         }
     }
@@ -99,7 +100,8 @@ mod tests {
 
     #[test]
     fn unsupported_levels_are_a_blocker() {
-        let (newest, mut report) = (MetadataVersion::NEWEST.0, Report::default());
+        let newest = MetadataVersion::NEWEST.0;
+        let mut report = Report::default();
         let supported = [
             (METADATA_VERSION, newest),
             ("share.version", 2),

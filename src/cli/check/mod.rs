@@ -87,9 +87,10 @@ pub(super) fn run(args: CheckArgs) -> ExitCode {
         if args.bootstrap_server.is_some() != args.bootstrap_controller.is_some() {
             cluster::note_other_role(args.bootstrap_server.is_some(), &mut report);
         }
-        let text = match args.json {
-            true => report.to_json(),
-            false => report.to_string(),
+        let text = if args.json {
+            report.to_json()
+        } else {
+            report.to_string()
         };
         // The exit code has the verdict even if the reader has closed the pipe.
         let _ = std::io::stdout().write_all(text.as_bytes());

@@ -190,9 +190,10 @@ impl NodeOptions {
         for (reason, names) in find_warnings(&self.with_hidden()).without_effect {
             let mut by_remedy: BTreeMap<_, Vec<&String>> = BTreeMap::new();
             for name in &names {
-                let severity = match find_option(name).is_some_and(advice::is_harmless) {
-                    true => Severity::Note,
-                    false => Severity::Warning,
+                let severity = if find_option(name).is_some_and(advice::is_harmless) {
+                    Severity::Note
+                } else {
+                    Severity::Warning
                 };
                 let key = (severity, advice::for_option(name));
                 by_remedy.entry(key).or_default().push(name);

@@ -79,9 +79,10 @@ impl Report {
     /// Adds what only the file of a running node can show. The file of one node in the same run
     /// completes the check, and a warning reminds of the other files.
     pub(super) fn add_hidden(&mut self, place: &str, problem: impl Display) {
-        let severity = match self.has_file {
-            true => Severity::Warning,
-            false => Severity::Unchecked,
+        let severity = if self.has_file {
+            Severity::Warning
+        } else {
+            Severity::Unchecked
         };
         let remedy = "Run the check on each of these nodes, with --config.";
         self.add(severity, place, problem, remedy);
@@ -144,9 +145,10 @@ impl Display for Report {
         }
         for (finding, places) in &self.findings {
             // An operator has to visit every place of a blocker.
-            let places = match finding.severity == Severity::Blocker {
-                true => places.join(", "),
-                false => Examples::from_iter(places).to_string(),
+            let places = if finding.severity == Severity::Blocker {
+                places.join(", ")
+            } else {
+                Examples::from_iter(places).to_string()
             };
             let label = finding.severity.label();
             writeln!(f, "\n{label}: {}", printable(&finding.problem))?;
@@ -200,7 +202,8 @@ mod tests {
 
     #[test]
     fn a_name_cannot_forge_a_line() {
-        let (mut report, name) = (Report::default(), "x\nBLOCKER: \u{1b}[2J");
+        let mut report = Report::default();
+        let name = "x\nBLOCKER: \u{1b}[2J";
         report.add_subject(name.to_owned());
         report.add(Severity::Warning, name, name, name);
         let text = report.to_string();

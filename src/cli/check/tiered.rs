@@ -43,13 +43,16 @@ impl Obstacle {
 
 /// Judges the tiered topics in the stored metadata of a node, by its options and its logs.
 pub(super) fn check_stored(image: &MetadataImage, config: &BrokerConfig, report: &mut Report) {
-    let (topics, mut partitions) = (tiered_topics(image), Vec::new());
+    let topics = tiered_topics(image);
+    let mut partitions = Vec::new();
     for topic in &topics {
         let name = |index: &i32| (TopicPartition::new(topic.name.clone(), *index), topic.id);
         partitions.extend(topic.partitions.keys().map(name));
     }
     let dirs = config.data_dirs();
-    let logs = (dirs.iter()).flat_map(|dir| LogWithRemotePart::find_all(dir.as_ref(), &partitions));
+    let logs = dirs
+        .iter()
+        .flat_map(|dir| LogWithRemotePart::find_all(dir.as_ref(), &partitions));
     let foreign = BTreeSet::from_iter(logs.filter(|it| it.1.is_foreign).map(|it| it.0));
     for topic in topics {
         if foreign.contains(&topic.id) {

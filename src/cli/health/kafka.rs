@@ -79,9 +79,10 @@ async fn check(
             .flatten(),
         relay: None,
     };
-    let host = match endpoint.is_wildcard() {
-        true => "localhost",
-        false => &endpoint.host,
+    let host = if endpoint.is_wildcard() {
+        "localhost"
+    } else {
+        &endpoint.host
     };
     let address = (host, endpoint.port);
     let opened = Connection::open(address, &security, "barnabas-health", TIMEOUT).await;
@@ -97,9 +98,10 @@ async fn check(
         return Ok(Some(Unchecked::NoLogin(endpoint.listener.clone())));
     }
     let of_quorum = check_quorum(&mut node).await?;
-    match config.roles.broker {
-        true => Ok(check_broker(&mut node, config).await?.or(of_quorum)),
-        false => Ok(of_quorum),
+    if config.roles.broker {
+        Ok(check_broker(&mut node, config).await?.or(of_quorum))
+    } else {
+        Ok(of_quorum)
     }
 }
 
@@ -166,10 +168,12 @@ fn usable_endpoint(config: &BrokerConfig) -> Option<&Endpoint> {
 
 /// The credentials with which this node logs in at others, if they belong to this listener.
 fn login(config: &BrokerConfig, listener: &str) -> Option<Arc<Login>> {
-    let option = match config.roles.broker {
-        true if listener != config.endpoints.inter_broker => return None,
-        true => "sasl.mechanism.inter.broker.protocol",
-        false => "sasl.mechanism.controller.protocol",
+    let option = if !config.roles.broker {
+        "sasl.mechanism.controller.protocol"
+    } else if listener == config.endpoints.inter_broker {
+        "sasl.mechanism.inter.broker.protocol"
+    } else {
+        return None;
     };
     let java = java::read_environment(config.system_properties.clone());
     let login = barnabas_server::load_login(config, &java, listener, option);

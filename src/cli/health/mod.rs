@@ -81,7 +81,9 @@ pub(super) async fn check(args: &HealthArgs) -> Result<Answer, String> {
     if args.accept_unavoidable && args.question != Question::CanStop {
         return Err("--accept-unavoidable applies only to can-stop".to_owned());
     }
-    let (config, mut question, mut advertised) = (args.read_options()?, args.question, &[][..]);
+    let config = args.read_options()?;
+    let mut question = args.question;
+    let mut advertised = &[][..];
     if let Some(config) = &config {
         if args.node.controller_may_wait && question == Question::Ready && !config.roles.broker {
             question = Question::Live;
@@ -92,7 +94,8 @@ pub(super) async fn check(args: &HealthArgs) -> Result<Answer, String> {
     }
     let target = args.target(config.as_ref())?;
     let deadline = clock::now() + Duration::from_secs(args.wait.into());
-    let (mut reported, mut report_at) = (Vec::new(), clock::now() + REPORT_INTERVAL);
+    let mut reported = Vec::new();
+    let mut report_at = clock::now() + REPORT_INTERVAL;
     loop {
         let mut answer = match &target {
             Target::Http(address) => {
@@ -116,7 +119,8 @@ pub(super) async fn check(args: &HealthArgs) -> Result<Answer, String> {
         if clock::now() >= report_at && answer.lines != reported {
             // Writing fails if the reader has closed the pipe.
             let _ = write!(std::io::stderr(), "waiting: {answer}");
-            (reported, report_at) = (answer.lines, clock::now() + REPORT_INTERVAL);
+            reported = answer.lines;
+            report_at = clock::now() + REPORT_INTERVAL;
         }
         clock::sleep(RETRY_DELAY).await;
     }

@@ -36,7 +36,8 @@ pub(super) async fn check(
     }: &ShrinkArgs,
 ) -> Result<(), String> {
     let host = |id: u16| host.replace("{id}", &id.to_string());
-    let (query, mut reasons) = (format!("{FROM_ID}{pods}"), Vec::new());
+    let query = format!("{FROM_ID}{pods}");
+    let mut reasons = Vec::new();
     for id in 0..*pods {
         let address = HttpAddress {
             host: host(id),

@@ -143,9 +143,10 @@ impl Visit for Line {
 
     fn record_f64(&mut self, field: &Field, value: f64) {
         // JSON has no literal for NaN and infinity.
-        match value.is_finite() {
-            true => self.add_literal(field, format_args!("{value:?}")),
-            false => self.record_debug(field, &value),
+        if value.is_finite() {
+            self.add_literal(field, format_args!("{value:?}"))
+        } else {
+            self.record_debug(field, &value)
         }
     }
 

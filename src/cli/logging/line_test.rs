@@ -31,7 +31,8 @@ fn parse_json(line: &Line) -> serde_json::Value {
 #[test]
 fn a_line_of_text_has_the_format_of_kafka() {
     let line = line_of(|| {
-        let (absent, fault) = (None::<i32>, "the disk is full");
+        let absent = None::<i32>;
+        let fault = "the disk is full";
         info!(target: "a::b", user = "ann", peer = %"h:1", %fault, absent, count = 3, "it {}", "is");
     });
     assert_eq!(
@@ -68,7 +69,8 @@ fn long_text_is_cut_at_a_character_and_leaves_the_other_fields() {
 
 /// Splits fields at the spaces outside of quotes, as a parser of logfmt does, and returns their names.
 fn field_names(fields: &str) -> Vec<&str> {
-    let (mut is_quoted, mut is_escaped) = (false, false);
+    let mut is_quoted = false;
+    let mut is_escaped = false;
     let parts = fields.split(|c: char| {
         is_quoted ^= c == '"' && !is_escaped;
         is_escaped = c == '\\' && !is_escaped;

@@ -64,7 +64,8 @@ impl Drop for NodeLog {
 /// Starts logging with the levels in `BARNABAS_LOG`, such as `info,barnabas::net=debug`, and in the
 /// format that `BARNABAS_LOG_FORMAT` names.
 pub(crate) fn initialize(stream: Stream) -> NodeLog {
-    let (given, format_name) = (variable("BARNABAS_LOG"), variable("BARNABAS_LOG_FORMAT"));
+    let given = variable("BARNABAS_LOG");
+    let format_name = variable("BARNABAS_LOG_FORMAT");
     let (chosen, ignored) = complete_filter(&given);
     let format = parse_format(&format_name);
     let targets: Targets = chosen.parse().unwrap_or_default();
@@ -113,16 +114,18 @@ pub(crate) fn initialize_for_tools() {
 
 /// Logs an error that no level hides.
 pub(crate) fn log_fatal(message: impl Display) {
-    match enabled!(target: FATAL_LOGGER, Level::ERROR) {
-        true => event!(target: FATAL_LOGGER, Level::ERROR, "{message}"),
-        false => write_hidden(&Line::new(Level::ERROR, FATAL_LOGGER, message)),
+    if enabled!(target: FATAL_LOGGER, Level::ERROR) {
+        event!(target: FATAL_LOGGER, Level::ERROR, "{message}")
+    } else {
+        write_hidden(&Line::new(Level::ERROR, FATAL_LOGGER, message))
     }
 }
 
 fn warn_of_variable(message: impl Display) {
-    match enabled!(target: LOGGER, Level::WARN) {
-        true => warn!("{message}"),
-        false => write_hidden(&Line::new(Level::WARN, LOGGER, message)),
+    if enabled!(target: LOGGER, Level::WARN) {
+        warn!("{message}")
+    } else {
+        write_hidden(&Line::new(Level::WARN, LOGGER, message))
     }
 }
 
@@ -219,7 +222,8 @@ mod tests {
         const CHILD: &str = "BARNABAS_TEST_CRASH";
         if std::env::var_os(CHILD).is_some() {
             let _log = initialize(Stream::Stdout);
-            let (node, (started, start)) = (NodeThreads::new(NodeId(7), 1), oneshot::channel());
+            let node = NodeThreads::new(NodeId(7), 1);
+            let (started, start) = oneshot::channel();
             let main = async move {
                 let (_alive, crash) = std::sync::mpsc::channel::<()>();
                 tasks::spawn_blocking(move || {

@@ -75,13 +75,15 @@ impl NodeOutput {
         if line.level > Level::INFO || (self.0.has_debug_level)(line.logger) {
             return true;
         }
-        let (mut pending, now) = (self.0.pending.lock(), clock::now());
+        let mut pending = self.0.pending.lock();
+        let now = clock::now();
         self.write_all(&pending.summaries.take_due(now));
         let is_written = pending.summaries.admit(line, place, now);
         if !is_written && !pending.has_thread {
             // The log exists before the async runtime and after it. Without a thread, a later line
             // or the end of the process writes the summary.
-            let (this, thread) = (self.clone(), std::thread::Builder::new());
+            let this = self.clone();
+            let thread = std::thread::Builder::new();
             let thread = thread.name("log-summaries".to_owned());
             pending.has_thread = thread.spawn(move || this.write_summaries()).is_ok();
         }
@@ -90,7 +92,8 @@ impl NodeOutput {
 
     fn write_summaries(&self) {
         loop {
-            let (mut pending, now) = (self.0.pending.lock(), clock::now());
+            let mut pending = self.0.pending.lock();
+            let now = clock::now();
             self.write_all(&pending.summaries.take_due(now));
             let Some(due) = pending.summaries.next_due() else {
                 pending.has_thread = false;

@@ -77,9 +77,10 @@ impl Summaries {
             at_risk: BTreeSet::new(),
         });
         let is_written = period.written < lines_max;
-        match is_written {
-            true => period.written += 1,
-            false => period.omitted.add(subject),
+        if is_written {
+            period.written += 1
+        } else {
+            period.omitted.add(subject)
         }
         if !is_written && line.fields.iter().any(|(name, _)| *name == "data_at_risk") {
             period.at_risk.insert(subject.to_owned());
@@ -100,9 +101,10 @@ impl Summaries {
         let mut summaries = Vec::new();
         for ((level, logger, _), period) in ended {
             let message = &period.message;
-            let lists = match period.at_risk.is_empty() {
-                true => vec![period.omitted.to_string()],
-                false => complete_lists(&period.at_risk),
+            let lists = if period.at_risk.is_empty() {
+                vec![period.omitted.to_string()]
+            } else {
+                complete_lists(&period.at_risk)
             };
             summaries.extend(lists.into_iter().map(|names| Line {
                 fields: vec![
@@ -139,7 +141,8 @@ mod tests {
 
     #[test]
     fn ten_thousand_partitions_give_ten_lines_and_a_summary() {
-        let (mut summaries, now) = (Summaries::default(), clock::now());
+        let mut summaries = Summaries::default();
+        let now = clock::now();
         let moved = |index| line("moved", "partition", index);
         let written = (0..10_000).filter(|index| summaries.admit(&moved(*index), "", now));
         assert_eq!(written.count(), 10);
@@ -158,7 +161,8 @@ mod tests {
 
     #[test]
     fn every_partition_whose_data_is_at_risk_is_named() {
-        let (mut summaries, now) = (Summaries::default(), clock::now());
+        let mut summaries = Summaries::default();
+        let now = clock::now();
         for index in 0..1010 {
             let mut lost = line("lost", "partition", index);
             lost.fields
@@ -174,7 +178,8 @@ mod tests {
 
     #[test]
     fn few_lines_and_those_of_the_audit_log_need_no_timer() {
-        let (mut summaries, now) = (Summaries::default(), clock::now());
+        let mut summaries = Summaries::default();
+        let now = clock::now();
         let change = |index| Line {
             logger: audit::LOGGER,
             ..line("created", "resource", index)
@@ -186,7 +191,8 @@ mod tests {
 
     #[test]
     fn lines_without_a_subject_are_limited_whatever_their_text() {
-        let (mut summaries, now) = (Summaries::default(), clock::now());
+        let mut summaries = Summaries::default();
+        let now = clock::now();
         let asked = |index| line(&format!("asked for {index}"), "peer", index);
         let written = (0..1000).filter(|index| summaries.admit(&asked(*index), "here", now));
         assert_eq!(written.count(), 100);

@@ -30,7 +30,8 @@ pub(super) struct ToolOutput {
 impl ToolOutput {
     /// Stores the time of a warning, and returns whether it repeats a recent one.
     fn note_warning(&self, line: &Line) -> bool {
-        let (mut warnings, now) = (self.warnings.lock(), clock::now());
+        let mut warnings = self.warnings.lock();
+        let now = clock::now();
         if warnings.len() >= REMEMBERED_MAX {
             warnings.clear();
         }

@@ -234,12 +234,13 @@ fn new_voters(config: &BrokerConfig, chosen: &MetadataCopy) -> Result<Vec<NodeId
     if voters.is_empty() && (chosen.names_voters() || chosen.voters == [this_node]) {
         voters.clone_from(&chosen.voters);
     }
-    match voters.contains(&this_node) {
-        true => Ok(voters),
-        false => Err(format!(
+    if voters.contains(&this_node) {
+        Ok(voters)
+    } else {
+        Err(format!(
             "set controller.quorum.voters to the voters of the rebuilt quorum, with node {this_node} \
              among them"
-        )),
+        ))
     }
 }
 

@@ -11,7 +11,8 @@ use barnabas_metadata::names::CLUSTER_METADATA_TOPIC;
 
 /// Compares the chosen metadata with the logs in these directories of these nodes.
 pub(super) fn losses(chosen: &MetadataImage, dirs: &BTreeMap<PathBuf, NodeId>) -> String {
-    let (mut lines, mut ends) = (Vec::new(), BTreeMap::new());
+    let mut lines = Vec::new();
+    let mut ends = BTreeMap::new();
     for (dir, node) in dirs {
         let logs = stored_logs(dir).unwrap_or_else(|fault| {
             lines.push(format!(
@@ -20,7 +21,8 @@ pub(super) fn losses(chosen: &MetadataImage, dirs: &BTreeMap<PathBuf, NodeId>) -
             Vec::new()
         });
         for log in logs {
-            let (name, index) = (&*log.partition.topic, log.partition.partition);
+            let name = &*log.partition.topic;
+            let index = log.partition.partition;
             let is_same_topic =
                 log.topic_id.is_none() || log.topic_id == chosen.topics.topic_id(name);
             match chosen.partition(name, index) {
@@ -49,9 +51,10 @@ pub(super) fn losses(chosen: &MetadataImage, dirs: &BTreeMap<PathBuf, NodeId>) -
                 (candidates.filter_map(end_at).min(), longest)
                 && shorter < longer
             {
-                let records = match shorter.1 < longer.1 {
-                    true => format!("at least the offsets {} to {}", shorter.1, longer.1 - 1),
-                    false => format!("the records after leader epoch {}", shorter.0),
+                let records = if shorter.1 < longer.1 {
+                    format!("at least the offsets {} to {}", shorter.1, longer.1 - 1)
+                } else {
+                    format!("the records after leader epoch {}", shorter.0)
                 };
                 lines.push(format!(
                     "{records} of {name}, which node {holder} has, if node {leader} leads it"

@@ -41,7 +41,8 @@ pub(super) fn contents(named: &NamedCopy) -> String {
     if named.is_empty() {
         row("log", &"empty");
     } else {
-        let (end, committed) = (copy.end, copy.committed_offset);
+        let end = copy.end;
+        let committed = copy.committed_offset;
         let log = format!(
             "ends at offset {} in epoch {}, written {} ago; known to be committed up to {committed}",
             end.end_offset,
@@ -73,9 +74,10 @@ pub(super) fn losses<'a>(
         text += "  whatever other copies have beyond it; name their directories to see that\n";
     }
     for other in others {
-        let differences = match chosen.copy.continues(&other.copy) {
-            true => Vec::new(),
-            false => differences(&other.copy.image, &chosen.copy.image),
+        let differences = if chosen.copy.continues(&other.copy) {
+            Vec::new()
+        } else {
+            differences(&other.copy.image, &chosen.copy.image)
         };
         text += &format!("  of {}:", other.dir.display());
         if differences.is_empty() {
@@ -112,7 +114,9 @@ pub(super) fn plan(rebuild: &Rebuild<'_>, dir: &Path) -> String {
 /// One line for each kind of metadata in which `chosen` differs from `other`.
 fn differences(other: &MetadataImage, chosen: &MetadataImage) -> Vec<String> {
     let changes = Changes::between(other, chosen);
-    let (mut returning, mut lost, mut outdated) = (Vec::new(), Vec::new(), Vec::new());
+    let mut returning = Vec::new();
+    let mut lost = Vec::new();
+    let mut outdated = Vec::new();
     for topic in chosen.topics.sorted() {
         let Some(theirs) = other.topics.topic_by_id(topic.id) else {
             returning.push(topic.name.to_string());
@@ -177,9 +181,10 @@ fn resource_name(resource: &Resource) -> String {
 
 pub(super) fn list(items: impl IntoIterator<Item = impl Display>) -> String {
     let items: Vec<String> = items.into_iter().map(|item| item.to_string()).collect();
-    match items.is_empty() {
-        true => "none".to_owned(),
-        false => items.join(", "),
+    if items.is_empty() {
+        "none".to_owned()
+    } else {
+        items.join(", ")
     }
 }
 

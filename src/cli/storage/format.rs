@@ -137,15 +137,16 @@ fn initial_voters(config: &BrokerConfig, call: &Call) -> Result<Vec<Voter>, Stri
     let listed = call.value("--initial-controllers");
     let is_standalone = call.has("--standalone");
     if !config.voters.is_empty() {
-        return match listed.is_some() || is_standalone {
-            true => Err(
+        return if listed.is_some() || is_standalone {
+            Err(
                 "You cannot specify controller.quorum.voters and format the node with \
                  --initial-controllers or --standalone. If you want to use dynamic quorum, please \
                  remove controller.quorum.voters and specify controller.quorum.bootstrap.servers \
                  instead."
                     .to_owned(),
-            ),
-            false => Ok(Vec::new()),
+            )
+        } else {
+            Ok(Vec::new())
         };
     }
     let listener = config.endpoints.controller_names.first();
@@ -215,9 +216,10 @@ fn parse_voters(list: &str, listener: &str) -> Result<Vec<Voter>, String> {
         voters.push(parsed);
     }
     voters.sort_by_key(|voter| voter.id);
-    match voters.is_empty() {
-        true => Err("No voters given.".to_owned()),
-        false => Ok(voters),
+    if voters.is_empty() {
+        Err("No voters given.".to_owned())
+    } else {
+        Ok(voters)
     }
 }
 
@@ -289,10 +291,11 @@ fn feature_levels(
     let mut levels = vec![(METADATA_VERSION, version.0)];
     for feature in &FEATURES {
         let name = feature.name;
-        let default = match name == SHARE_VERSION && has_default_release {
+        let default = if name == SHARE_VERSION && has_default_release {
             // As in a cluster that formats itself. Kafka 4.1 supports the level.
-            true => 1,
-            false => feature.default_level(version),
+            1
+        } else {
+            feature.default_level(version)
         };
         let level = level_of(name).unwrap_or(default);
         if !(0..=feature.newest).contains(&level) {
@@ -349,7 +352,8 @@ fn unformatted_directories(
             continue;
         };
         let file = format!("{directory}/meta.properties");
-        let (cluster, node) = (properties.cluster_id, properties.node_id);
+        let cluster = properties.cluster_id;
+        let node = properties.node_id;
         if let Some(cluster) = cluster.filter(|cluster| cluster != cluster_id) {
             return Err(runtime_error(format!(
                 "Invalid cluster.id in: {file}. Expected {cluster_id}, \

@@ -104,9 +104,10 @@ fn info(call: &Call) -> ExitCode {
     } else {
         print_list("Found problem:", "Found problems:", &problems);
     }
-    match problems.is_empty() {
-        true => ExitCode::SUCCESS,
-        false => ExitCode::FAILURE,
+    if problems.is_empty() {
+        ExitCode::SUCCESS
+    } else {
+        ExitCode::FAILURE
     }
 }
 

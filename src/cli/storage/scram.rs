@@ -129,7 +129,8 @@ mod tests {
     #[test]
     fn a_credential_without_a_salt_gets_a_random_one() {
         let parse = || parse_credential("SCRAM-SHA-256=[name=a,password=b]").unwrap();
-        let (first, second) = (parse(), parse());
+        let first = parse();
+        let second = parse();
         assert_ne!(first.salt, second.salt);
         assert_ne!(first.stored_key, second.stored_key);
         assert_eq!(first.iterations, 4096);
@@ -145,7 +146,8 @@ mod tests {
     fn changed_values_are_refused_or_give_a_usable_credential() {
         let intact = r#"SCRAM-SHA-512=[name=é,iterations=8192,salt="N3E=",saltedpassword=YCE]"#;
         let signs = ['[', ']', '"', ',', '=', '-', '0', '9', 'é'];
-        let (mut random, mut accepted) = (TestRng(19), 0);
+        let mut random = TestRng(19);
+        let mut accepted = 0;
         for _ in 0..2000 {
             let mut text: Vec<char> = intact.chars().collect();
             for _ in 0..=random.next_below(2) {

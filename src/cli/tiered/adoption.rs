@@ -71,7 +71,11 @@ fn after_rebuild(epoch: i32) -> i32 {
 /// The partitions in which something changes or stays unlisted.
 pub(super) async fn plan(survey: &mut Survey, args: &AdoptArgs) -> Result<Vec<Adoption>, String> {
     let mut found = BTreeMap::new();
-    for topic in (survey.topics.iter()).filter(|it| it.presence == Presence::Exists) {
+    for topic in survey
+        .topics
+        .iter()
+        .filter(|it| it.presence == Presence::Exists)
+    {
         let mut by_partition = BTreeMap::<i32, Vec<&Unlisted>>::new();
         for object in topic
             .compared
@@ -88,7 +92,9 @@ pub(super) async fn plan(survey: &mut Survey, args: &AdoptArgs) -> Result<Vec<Ad
             let unlisted = by_partition.remove(&key.1).unwrap_or_default();
             let mut read = read_manifests(survey, &log.entry(*key), &unlisted).await?;
             if !args.keep_newer_records {
-                let of_other = (read.segments).extract_if(.., |it| survey.is_of_other_cluster(it));
+                let of_other = read
+                    .segments
+                    .extract_if(.., |it| survey.is_of_other_cluster(it));
                 read.of_other_cluster = of_other.collect();
             }
             found.insert(*key, read);
@@ -100,7 +106,10 @@ pub(super) async fn plan(survey: &mut Survey, args: &AdoptArgs) -> Result<Vec<Ad
         (*key, asked)
     };
     let epochs = found.iter().map(epochs_of).collect();
-    (survey.cluster.read_epoch_ends(&mut survey.logs, epochs)).await?;
+    survey
+        .cluster
+        .read_epoch_ends(&mut survey.logs, epochs)
+        .await?;
     let mut plan = Vec::new();
     for (key, found) in found {
         let adoption = plan_partition(survey, key, found).await?;
@@ -121,10 +130,8 @@ async fn read_manifests(
         .iter()
         .filter(|it| it.key.ends_with(MANIFEST) && it.size > 0);
     let reads = Vec::from_iter(manifests.map(|it| survey.objects.manifest(&it.key)));
-    let (mut reads, mut found) = (
-        stream::iter(reads).buffered(MANIFESTS_AT_ONCE),
-        Found::default(),
-    );
+    let mut reads = stream::iter(reads).buffered(MANIFESTS_AT_ONCE);
+    let mut found = Found::default();
     while let Some(read) = reads.next().await {
         let is_complete = |segment: &RemoteSegment| {
             let size = |suffix| survey.sizes.get(&objects::key(partition, segment, suffix));
@@ -162,12 +169,20 @@ async fn plan_partition(survey: &mut Survey, key: Key, found: Found) -> Result<A
     let stored = Vec::from_iter(listed.map(|it| &**it).filter(is_stored).cloned());
     let unreadable = log.holes(stored.iter());
     let hidden = Vec::from_iter(stored.iter().filter(|it| log.hidden(it).is_some()).cloned());
-    let end = match (found.segments.iter().chain(&hidden)).any(|it| it.offsets.end > log.end) {
-        true => end_of_records(survey, key, &log).await?,
-        false => log.end,
+    let end = if found
+        .segments
+        .iter()
+        .chain(&hidden)
+        .any(|it| it.offsets.end > log.end)
+    {
+        end_of_records(survey, key, &log).await?
+    } else {
+        log.end
     };
 
-    let (mut segments, mut replaced, mut last_batch) = (Vec::new(), Vec::new(), None);
+    let mut segments = Vec::new();
+    let mut replaced = Vec::new();
+    let mut last_batch = None;
     for segment in found
         .segments
         .into_iter()
@@ -192,9 +207,10 @@ async fn plan_partition(survey: &mut Survey, key: Key, found: Found) -> Result<A
         if !shared.is_empty() && shared.end == end {
             last_batch = last_batch.max(Some(belongs));
         }
-        match belongs {
-            true => segments.push(segment),
-            false => replaced.push(segment),
+        if belongs {
+            segments.push(segment)
+        } else {
+            replaced.push(segment)
         }
     }
     // A log that has gone on by itself cannot continue behind the store as well.
@@ -207,9 +223,14 @@ async fn plan_partition(survey: &mut Survey, key: Key, found: Found) -> Result<A
     let replaced_count = replaced.len() + beyond.len();
     // If a listed segment ends with the log, the next one shares no batch with it. The batch that differs
     // may then be of a third history, which proves nothing against that segment.
-    let is_uncertain = (stored.iter()).any(|it| it.offsets.end >= end && log.hidden(it).is_none());
-    let has_ended_epoch =
-        |it: &RemoteSegment| (log.epoch_ends.get(&it.last_epoch())).is_some_and(|it| it.1 < end);
+    let is_uncertain = stored
+        .iter()
+        .any(|it| it.offsets.end >= end && log.hidden(it).is_none());
+    let has_ended_epoch = |it: &RemoteSegment| {
+        log.epoch_ends
+            .get(&it.last_epoch())
+            .is_some_and(|it| it.1 < end)
+    };
     replaced.extend(
         beyond
             .into_iter()
@@ -235,8 +256,9 @@ async fn plan_partition(survey: &mut Survey, key: Key, found: Found) -> Result<A
     let starts = starts
         .map(|it| it.offsets.start)
         .chain(found.first_incomplete);
-    let (awaited, passed): (Vec<_>, Vec<_>) =
-        (hidden.into_iter()).partition(|it| it.offsets.end > log.end && can_follow(it));
+    let (awaited, passed): (Vec<_>, Vec<_>) = hidden
+        .into_iter()
+        .partition(|it| it.offsets.end > log.end && can_follow(it));
     Ok(Adoption {
         deleted: log.start..starts.fold(kept_from, i64::min),
         needs_later_epoch: !newer.iter().all(is_outdone),
@@ -255,7 +277,10 @@ async fn plan_partition(survey: &mut Survey, key: Key, found: Found) -> Result<A
 async fn end_of_records(survey: &mut Survey, key: Key, log: &LogBounds) -> Result<i64, String> {
     let mut end = log.end;
     while end > log.local_start {
-        let batch = (survey.cluster.batch_at(&survey.logs[&key], key.1, end - 1)).await?;
+        let batch = survey
+            .cluster
+            .batch_at(&survey.logs[&key], key.1, end - 1)
+            .await?;
         if !AnyBatches::new(&batch)
             .flatten()
             .all(|it| it.header(0).is_control())

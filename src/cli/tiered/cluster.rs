@@ -244,7 +244,8 @@ impl ClusterClient {
                 logs.insert((topic.id.into(), it.index), log);
             }
         }
-        (self.read_bound(&mut logs, EARLIEST_LOCAL, |it| &mut it.local_start)).await?;
+        self.read_bound(&mut logs, EARLIEST_LOCAL, |it| &mut it.local_start)
+            .await?;
         Ok(logs)
     }
 
@@ -287,7 +288,9 @@ impl ClusterClient {
             let ends = self.admin.epoch_ends(&asked).await;
             let ends = ends.map_err(|why| format!("the leader epochs cannot be read: {why}"))?;
             apply(logs, &ends, |bounds, partition, end| {
-                (bounds.epoch_ends).extend(end.map(|it| (asked[partition], it)));
+                bounds
+                    .epoch_ends
+                    .extend(end.map(|it| (asked[partition], it)));
             });
         }
     }
@@ -338,10 +341,8 @@ impl ClusterClient {
             partition_bytes: 1,
             wait_ms: 500,
         };
-        let (wanted, deadline) = (
-            [(partition.clone(), offset)],
-            clock::now() + 4 * REQUEST_TIMEOUT,
-        );
+        let wanted = [(partition.clone(), offset)];
+        let deadline = clock::now() + 4 * REQUEST_TIMEOUT;
         while clock::now() < deadline {
             let fetched = self.admin.fetch_at(log.leader, &wanted, limits).await;
             let bytes = fetched
@@ -373,7 +374,11 @@ impl ClusterClient {
                     why.message_or_default()
                 )
             };
-            if !(entries.map_err(failed)?.iter()).any(|it| it.value.as_deref() == Some("true")) {
+            if !entries
+                .map_err(failed)?
+                .iter()
+                .any(|it| it.value.as_deref() == Some("true"))
+            {
                 untiered.push(*name);
             }
         }
@@ -384,7 +389,10 @@ impl ClusterClient {
     pub(super) async fn broker_values(&mut self, option: &str) -> Result<Vec<String>, String> {
         let broker = |id: i32| Resource::new(ResourceType::Broker, id.to_string());
         let brokers = Vec::from_iter(self.admin.node_ids().into_iter().map(broker));
-        let described = (self.admin.describe_configs(&brokers, Keys::Only(&[option]))).await;
+        let described = self
+            .admin
+            .describe_configs(&brokers, Keys::Only(&[option]))
+            .await;
         let described =
             described.map_err(|why| format!("the brokers cannot be described: {why}"))?;
         let mut values = Vec::new();
@@ -392,7 +400,7 @@ impl ClusterClient {
             match entries {
                 // An option that Kafka lacks is described only if it is set.
                 Ok(entries) => {
-                    values.extend((entries.into_iter().find_map(|it| it.value)).or_else(|| {
+                    values.extend(entries.into_iter().find_map(|it| it.value).or_else(|| {
                         Some(
                             barnabas_config::broker::find_option(option)?
                                 .default_text()?
@@ -457,7 +465,8 @@ impl ClusterClient {
         index: i32,
         records: &[ListRecord],
     ) -> Result<i64, String> {
-        let (partition, mut attempt) = ((LIST.to_owned(), index), 1);
+        let partition = (LIST.to_owned(), index);
+        let mut attempt = 1;
         loop {
             let states = self
                 .describe(&[LIST])
@@ -513,7 +522,8 @@ impl ClusterClient {
 
 /// The address of a broker's listener, if possible of one with the protocol of the client.
 fn address_of(broker: &BrokerConfig, client: &ClusterOptions) -> Option<String> {
-    let (endpoints, security) = (&broker.endpoints, &client.security);
+    let endpoints = &broker.endpoints;
+    let security = &client.security;
     let wanted = (security.tls.is_some(), security.login.is_some());
     let fitting = endpoints.advertised.iter().find(|it| {
         let protocol = endpoints.protocol(&it.listener);

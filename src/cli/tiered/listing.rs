@@ -27,8 +27,10 @@ pub(super) async fn list_segments(
 ) -> Result<Duration, String> {
     let rounds = survey.cluster.broker_values(ROUND_OPTION).await?;
     let of_file = survey.config.remote_log_manager_task_interval_ms;
-    let round_ms =
-        (rounds.iter().filter_map(|it| it.parse().ok())).fold(of_file.unsigned_abs(), u64::max);
+    let round_ms = rounds
+        .iter()
+        .filter_map(|it| it.parse().ok())
+        .fold(of_file.unsigned_abs(), u64::max);
     let patience = WORK_TIME + Duration::from_millis(round_ms.min(3_600_000));
     let cluster = &mut survey.cluster;
     // The leader of a tiered partition creates the list in its next round.
@@ -46,7 +48,9 @@ pub(super) async fn list_segments(
     };
     // A leader continues only if the store has all records that it gives up.
     let starts = plan.iter().filter(|it| !it.deleted.is_empty());
-    (cluster.delete_records(&starts.map(|it| (name(it), it.deleted.end)).collect())).await?;
+    cluster
+        .delete_records(&starts.map(|it| (name(it), it.deleted.end)).collect())
+        .await?;
     let origin = Origin {
         store: owner.store_id,
         metadata_offset: cluster.metadata_offset().await?,
@@ -79,11 +83,15 @@ pub(super) async fn wait_for_leaders(
     patience: Duration,
 ) -> Result<usize, String> {
     let newest = plan.iter().filter_map(|it| Some((name(it), it.newest()?)));
-    let (mut waiting, deadline) = (BTreeMap::from_iter(newest), clock::now() + patience);
-    let (mut overtaken, mut ends) = (0, BTreeMap::new());
+    let mut waiting = BTreeMap::from_iter(newest);
+    let deadline = clock::now() + patience;
+    let mut overtaken = 0;
+    let mut ends = BTreeMap::new();
     while !waiting.is_empty() && clock::now() < deadline {
         clock::sleep(POLL_INTERVAL).await;
-        ends = (cluster.ends(&Vec::from_iter(waiting.keys().cloned()))).await?;
+        ends = cluster
+            .ends(&Vec::from_iter(waiting.keys().cloned()))
+            .await?;
         let has_end = |key: &Partition, it: &RemoteSegment| ends.get(key) >= Some(&it.offsets.end);
         // Records from before Kafka 0.11 have no epoch.
         waiting.retain(|key, it| !(has_end(key, it) && it.epochs.is_empty()));

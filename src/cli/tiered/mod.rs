@@ -169,7 +169,8 @@ async fn check_store(args: &BrokerArgs) -> Result<bool, String> {
     if config.remote_log_storage_read_only {
         return Err(format!("the check writes, but {READ_ONLY_OPTION} is true"));
     }
-    let (objects, mut is_good) = (Objects(store::open(&location, &config)?), true);
+    let objects = Objects(store::open(&location, &config)?);
+    let mut is_good = true;
     let mut report = |step: &str, outcome: trial::Outcome| {
         is_good &= outcome.is_ok();
         print(&match outcome {
@@ -188,8 +189,12 @@ async fn check_store(args: &BrokerArgs) -> Result<bool, String> {
 async fn compare(args: &CompareArgs) -> Result<bool, String> {
     let mut survey = Survey::take(&args.places).await?;
     survey.check_unknown_records(args.delete_unlisted && !args.places.ignore_unknown_records);
-    let (store, mut problems) = (survey.store.clone(), std::mem::take(&mut survey.problems));
-    let has_unlisted = (survey.topics.iter()).any(|it| !it.compared.unlisted.is_empty());
+    let store = survey.store.clone();
+    let mut problems = std::mem::take(&mut survey.problems);
+    let has_unlisted = survey
+        .topics
+        .iter()
+        .any(|it| !it.compared.unlisted.is_empty());
     if !survey.has_list && (has_unlisted || args.delete_unlisted) {
         problems.push(format!(
             "the cluster has no topic {REMOTE_LOG_METADATA_TOPIC}, which lists the segments"
@@ -226,9 +231,10 @@ async fn compare(args: &CompareArgs) -> Result<bool, String> {
             Err(why) => report.problems.push(why),
         }
     }
-    print(&match args.json {
-        true => format!("{:#}\n", report.to_json()),
-        false => report.to_string(),
+    print(&if args.json {
+        format!("{:#}\n", report.to_json())
+    } else {
+        report.to_string()
     });
     report.problems.iter().for_each(print_error);
     Ok(report.is_good())

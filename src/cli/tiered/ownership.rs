@@ -57,7 +57,9 @@ pub(super) async fn take_over(survey: &mut Survey, former: &Owner) -> Result<(),
     for _ in 0..REPLACE_ATTEMPTS {
         let current = read_owner_again(survey, former).await?;
         let has_mark = |it| survey.list.has_mark(it);
-        let places = (current.places).after_take_over(current.usage.mark(), &has_mark);
+        let places = current
+            .places
+            .after_take_over(current.usage.mark(), &has_mark);
         let replaced = current.replace(&survey.objects, usage, places).await;
         if replaced.map_err(|why| format!("{} cannot be taken over: {why}", survey.store))? {
             return Ok(());
@@ -75,7 +77,8 @@ async fn read_owner_again(survey: &mut Survey, former: &Owner) -> Result<Owner, 
     let store = &survey.store;
     let current = Owner::read(&survey.objects).await;
     let current = current.map_err(|why| format!("{store} cannot be read: {why}"))?;
-    let current = (current.filter(|it| it.store_id == former.store_id))
+    let current = current
+        .filter(|it| it.store_id == former.store_id)
         .ok_or_else(|| format!("{store} is no longer the store of the plan; check its mount"))?;
     survey.cluster.read_list(&mut survey.list).await?;
     let is_known = |it: Mark| survey.list.has_mark(it) || former.marks().any(|old| old == it);

@@ -146,7 +146,8 @@ impl fmt::Display for Deletion {
                 "Kept, because a topic may still need the records: {kept}."
             )?;
         }
-        let (count, size) = (counted(self.keys.len(), "object"), size(self.bytes));
+        let count = counted(self.keys.len(), "object");
+        let size = size(self.bytes);
         match (self.keys.is_empty(), self.is_executed) {
             (true, _) => writeln!(f, "There is nothing to delete."),
             (false, true) => writeln!(f, "Deleted {count} with {size}."),
@@ -186,13 +187,18 @@ impl TopicReport {
     }
 
     fn write_findings(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (topic, name, id) = (&self.compared, &self.compared.name, self.id);
+        let topic = &self.compared;
+        let name = &self.compared.name;
+        let id = self.id;
         for it in &topic.damaged {
-            let (first, last, why) = (it.offsets.start, it.offsets.end - 1, explain(it.kind));
+            let first = it.offsets.start;
+            let last = it.offsets.end - 1;
+            let why = explain(it.kind);
             writeln!(f, "damaged: {} (offsets {first} to {last}) {why}", it.key)?;
         }
         for it in &topic.unreachable {
-            let (partition, why) = (it.partition, explain_unreachable(it));
+            let partition = it.partition;
+            let why = explain_unreachable(it);
             writeln!(f, "unreadable: {name}-{partition} {why}")?;
         }
         for it in &topic.unlisted {
@@ -260,7 +266,8 @@ fn explain(kind: DamageKind) -> String {
 }
 
 fn explain_unreachable(found: &Unreachable) -> String {
-    let (first, last) = (found.offsets.start, found.offsets.end - 1);
+    let first = found.offsets.start;
+    let last = found.offsets.end - 1;
     match found.cause {
         Cause::Hole => format!("has the offsets {first} to {last} in no listed segment"),
         Cause::Hidden => {

@@ -49,7 +49,11 @@ impl Survey {
             );
         }
         Ok(self.config.remote_log_storage_read_only
-            || (self.cluster.broker_values(READ_ONLY_OPTION).await?).contains(&"true".to_owned()))
+            || self
+                .cluster
+                .broker_values(READ_ONLY_OPTION)
+                .await?
+                .contains(&"true".to_owned()))
     }
 
     /// Describes the store of a broker, if it is another. A copy of a store has the same owner, so only the
@@ -63,7 +67,12 @@ impl Survey {
             let why = "the store of the brokers is unknown without the permission DescribeConfigs on the cluster";
             return Ok(Some(why.to_owned()));
         }
-        if (places.broker.overrides.iter()).any(|(name, _)| name == URL_OPTION) {
+        if places
+            .broker
+            .overrides
+            .iter()
+            .any(|(name, _)| name == URL_OPTION)
+        {
             return Ok(None);
         }
         let stores = urls.iter().filter_map(|it| StoreLocation::parse(it).ok());
@@ -166,9 +175,14 @@ impl Survey {
         let topics = cluster
             .find_topics(comparison.topics, &mut problems)
             .await?;
-        let has_topic =
-            |id| (topics.iter()).any(|it| it.id == id && it.presence == Presence::Exists);
-        let is_behind = (owner.as_ref()).is_some_and(|it| list.is_behind(it, &sizes, &has_topic));
+        let has_topic = |id| {
+            topics
+                .iter()
+                .any(|it| it.id == id && it.presence == Presence::Exists)
+        };
+        let is_behind = owner
+            .as_ref()
+            .is_some_and(|it| list.is_behind(it, &sizes, &has_topic));
         Ok(Self {
             config,
             store: location.to_string(),

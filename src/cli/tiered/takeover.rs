@@ -100,7 +100,9 @@ fn describe(adoption: &Adoption, goal: Goal) -> String {
         "{}-{}",
         adoption.partition.name, adoption.partition.partition
     );
-    let (segments, deleted, mut lines) = (&adoption.segments, &adoption.deleted, Vec::new());
+    let segments = &adoption.segments;
+    let deleted = &adoption.deleted;
+    let mut lines = Vec::new();
     if !deleted.is_empty() {
         lines.push(format!(
             "give up the offsets {} to {}, which are no longer in the store",
@@ -112,14 +114,16 @@ fn describe(adoption: &Adoption, goal: Goal) -> String {
         segments.first(),
         segments.iter().map(|it| it.offsets.end).max(),
     ) {
-        let (count, start) = (counted(segments.len(), "segment"), first.offsets.start);
+        let count = counted(segments.len(), "segment");
+        let start = first.offsets.start;
         lines.push(format!(
             "adopt {count} with the offsets {start} to {}",
             end - 1
         ));
     }
     if let Some(newest) = adoption.newest() {
-        let (from, to) = (adoption.log.end, newest.offsets.end);
+        let from = adoption.log.end;
+        let to = newest.offsets.end;
         lines.push(format!("move the end of the log from {from} to {to}"));
     }
     if adoption.replaced > 0 {
@@ -150,7 +154,8 @@ fn describe(adoption: &Adoption, goal: Goal) -> String {
 fn describe_topics(survey: &Survey, goal: Goal) -> String {
     let mut lines = Vec::new();
     for topic in &survey.topics {
-        let (compared, name) = (&topic.compared, &topic.compared.name);
+        let compared = &topic.compared;
+        let name = &topic.compared.name;
         let listed = survey
             .list
             .partitions()

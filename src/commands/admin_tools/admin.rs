@@ -52,9 +52,10 @@ pub(super) async fn connect_to(
             error,
             ClientError::InvalidAddress { .. } | ClientError::UnknownHost { .. }
         );
-        match is_address {
-            true => ClientFailure::Options(error.into()),
-            false => ClientFailure::Request(error.into()),
+        if is_address {
+            ClientFailure::Options(error.into())
+        } else {
+            ClientFailure::Request(error.into())
         }
     })
 }

@@ -265,9 +265,10 @@ async fn print_node(admin: &mut Admin, node: &Node, release: Release) {
 
 /// Describes the APIs of a broker and the newest version of each that Kafka's clients would use.
 fn describe_apis(versions: &Versions, release: Release) -> String {
-    let (newer, of_controllers): (&[Api], &[Api]) = match release < Release::V4_4 {
-        true => (&[], &[]),
-        false => (NEWER_APIS, CONTROLLER_APIS),
+    let (newer, of_controllers): (&[Api], &[Api]) = if release < Release::V4_4 {
+        (&[], &[])
+    } else {
+        (NEWER_APIS, CONTROLLER_APIS)
     };
     let of_clients = newer.iter().chain(CLIENT_APIS);
     let unsupported = of_clients
@@ -275,7 +276,8 @@ fn describe_apis(versions: &Versions, release: Release) -> String {
         .map(|(key, name, ..)| (*key, format!("{name}({key}): UNSUPPORTED")));
     let mut apis: BTreeMap<i16, String> = unsupported.collect();
     for (&key, range) in &versions.apis {
-        let (min, max) = (*range.start(), *range.end());
+        let min = *range.start();
+        let max = *range.end();
         let known = of_clients
             .clone()
             .chain(of_controllers)

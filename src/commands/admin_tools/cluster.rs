@@ -80,7 +80,8 @@ pub const TOOL: Tool = Tool::with_subcommands(
 );
 
 async fn execute(call: &Call) -> Result<(), Exception> {
-    let (older, newer) = (call.value(CONFIG.long), call.value(COMMAND_CONFIG.long));
+    let older = call.value(CONFIG.long);
+    let newer = call.value(COMMAND_CONFIG.long);
     if older.is_some() && newer.is_some() {
         return Err(Exception::terse(
             "--config and --command-config cannot be specified together.",
@@ -105,9 +106,10 @@ async fn execute(call: &Call) -> Result<(), Exception> {
     let described = admin.describe_cluster(call.has(FENCED.long)).await;
     let described = described.map_err(request_error)?;
     if call.command.name == "cluster-id" {
-        match json_output::is_wanted() {
-            true => json_output::print(&json!({ "cluster_id": described.id })),
-            false => _ = print_line(format_args!("Cluster ID: {}", described.id)),
+        if json_output::is_wanted() {
+            json_output::print(&json!({ "cluster_id": described.id }))
+        } else {
+            _ = print_line(format_args!("Cluster ID: {}", described.id));
         }
     } else if call.command.name == "api-versions" {
         admin.refresh().await.map_err(request_error)?;
@@ -123,7 +125,8 @@ fn print_endpoints(nodes: &[Node], kind: EndpointType) {
     let hosts = nodes.iter().map(|node| node.host.chars().count());
     let racks = nodes.iter().filter_map(|node| node.rack.as_ref());
     let racks = racks.map(|rack| rack.chars().count());
-    let (host, rack) = (hosts.max().unwrap_or(100), racks.max().unwrap_or(10));
+    let host = hosts.max().unwrap_or(100);
+    let rack = racks.max().unwrap_or(10);
     let mut widths = [10, host, 10, rack, 10, 15].map(Width::Fixed).to_vec();
     let header = ["ID", "HOST", "PORT", "RACK", "STATE", "ENDPOINT_TYPE"];
     let mut rows = vec![header.map(str::to_owned).to_vec()];

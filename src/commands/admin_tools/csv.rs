@@ -59,7 +59,8 @@ fn declared_separator(text: &str) -> Option<(char, &str)> {
 fn split(mut text: &str, separator: char, mut line: usize) -> Result<Vec<Row>, Mistake> {
     let mut rows = Vec::new();
     while !text.is_empty() {
-        let (before, mut cells) = (text, Vec::new());
+        let before = text;
+        let mut cells = Vec::new();
         loop {
             let (cell, rest) = take_cell(text, separator).map_err(|cause| Mistake {
                 line,
@@ -101,9 +102,10 @@ fn take_cell(text: &str, separator: char) -> Result<(String, &str), &'static str
             continue;
         }
         let after = after.trim_start_matches(is_space);
-        return match after.is_empty() || after.starts_with(ends) {
-            true => Ok((cell, after)),
-            false => Err("text follows a closing quote"),
+        return if after.is_empty() || after.starts_with(ends) {
+            Ok((cell, after))
+        } else {
+            Err("text follows a closing quote")
         };
     }
 }

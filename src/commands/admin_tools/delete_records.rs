@@ -106,12 +106,13 @@ async fn execute(options: &Options, offsets: &Offsets) -> Result<(), String> {
 }
 
 fn read_offsets(file: &str) -> Result<Offsets, String> {
-    let bytes =
-        Disk.read(Path::new(file))
-            .map_err(|why| match why.kind() == ErrorKind::NotFound {
-                true => format!("Unable to read file {file}"),
-                false => format!("Unable to read file {file}: {why}"),
-            })?;
+    let bytes = Disk.read(Path::new(file)).map_err(|why| {
+        if why.kind() == ErrorKind::NotFound {
+            format!("Unable to read file {file}")
+        } else {
+            format!("Unable to read file {file}: {why}")
+        }
+    })?;
     parse_offsets(file, encoding::decode(&bytes).text)
 }
 
@@ -131,7 +132,8 @@ fn offsets_in(document: Json<'_>) -> Result<Offsets, Exception> {
     document.check_version()?;
     let entries = document.optional(KEYS.list)?;
     let entries = entries.ok_or_else(|| Exception::operation_failed("Missing partitions field"))?;
-    let (mut offsets, mut duplicates) = (Offsets::new(), BTreeSet::new());
+    let mut offsets = Offsets::new();
+    let mut duplicates = BTreeSet::new();
     for entry in entries.elements()? {
         let partition = entry.partition()?;
         let key = (partition.topic.to_string(), partition.partition);

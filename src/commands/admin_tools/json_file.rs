@@ -81,7 +81,8 @@ impl Document {
 
 /// Describes the keys without effect, each at its first place.
 fn ignored_keys(text: &str, keys: Keys) -> Vec<String> {
-    let (mut ignored, mut named) = (Vec::new(), BTreeSet::new());
+    let mut ignored = Vec::new();
+    let mut named = BTreeSet::new();
     // The keys so far of each object on the path.
     let mut seen: Vec<BTreeSet<String>> = Vec::new();
     json_places::walk(text, &mut |path, offset| {

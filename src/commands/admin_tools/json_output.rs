@@ -47,9 +47,10 @@ pub(crate) async fn with_call(call: Call, main: impl AsyncFnOnce(Call) -> ExitCo
 }
 
 fn exit_code(of_tool: ExitCode) -> ExitCode {
-    match is_wanted() && HAS_FAILED.load(Ordering::Relaxed) {
-        true => ExitCode::FAILURE,
-        false => of_tool,
+    if is_wanted() && HAS_FAILED.load(Ordering::Relaxed) {
+        ExitCode::FAILURE
+    } else {
+        of_tool
     }
 }
 
@@ -78,9 +79,10 @@ pub(crate) fn print_list(name: &str, items: impl IntoIterator<Item = Value>) {
 fn format(document: &Value) -> String {
     let mut out = String::new();
     for c in format!("{document:#}\n").chars() {
-        match controls_terminal(c) && c != '\n' {
-            true => _ = write!(out, "\\u{:04x}", u32::from(c)),
-            false => out.push(c),
+        if controls_terminal(c) && c != '\n' {
+            _ = write!(out, "\\u{:04x}", u32::from(c));
+        } else {
+            out.push(c)
         }
     }
     out

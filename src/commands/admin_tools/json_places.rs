@@ -13,7 +13,9 @@ pub(super) enum Step {
 
 /// Calls `visit` with the path and the byte offset of each value. The text must begin with valid JSON.
 pub(super) fn walk(text: &str, visit: &mut dyn FnMut(&[Step], usize)) {
-    let (mut path, mut at, mut expects_key) = (Vec::new(), 0, false);
+    let mut path = Vec::new();
+    let mut at = 0;
+    let mut expects_key = false;
     while let Some(&byte) = text.as_bytes().get(at) {
         let end = at + token_length(&text[at..]);
         match (byte, path.last_mut()) {
@@ -71,7 +73,10 @@ pub(super) fn path_to(root: &Value, wanted: &Value) -> Option<Vec<Step>> {
         Some(object) => object.iter().find_map(|(key, value)| {
             path_to(value, wanted).map(|path| (Step::Key(key.clone()), path))
         })?,
-        None => (root.as_array()?.iter().enumerate())
+        None => root
+            .as_array()?
+            .iter()
+            .enumerate()
             .find_map(|(index, value)| Some((Step::Index(index), path_to(value, wanted)?)))?,
     };
     path.insert(0, step);

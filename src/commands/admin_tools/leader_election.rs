@@ -161,7 +161,9 @@ async fn elect(
 }
 
 fn report(election: &str, results: Results) -> Result<(), Exception> {
-    let (mut elected, mut unchanged, mut failed) = (Vec::new(), Vec::new(), Vec::new());
+    let mut elected = Vec::new();
+    let mut unchanged = Vec::new();
+    let mut failed = Vec::new();
     for ((topic, index), result) in results {
         let partition = TopicPartition::new(topic, index);
         match result {

@@ -98,7 +98,8 @@ async fn execute(options: &Options) -> Result<(), Exception> {
     };
     let properties = ClientProperties::read(options.value(COMMAND_CONFIG.name))?;
     let chosen: Result<_, _> = list("broker-list").map(parse_id).collect();
-    let (chosen, topics) = (chosen?, list("topic-list").collect());
+    let chosen = chosen?;
+    let topics = list("topic-list").collect();
     let servers = options.value(BOOTSTRAP_SERVER.name).unwrap_or_default();
     let mut admin = Admin::new(properties.connect(servers, "log-dirs-tool").await?);
     let ids = select_brokers(chosen, admin.node_ids())?;
@@ -157,7 +158,8 @@ async fn describe_broker(
     let described = admin.describe_log_dirs(Target::Broker(id), None).await?;
     for dir in &described {
         if let Some(code) = dir.error {
-            let (path, cause) = (&dir.path, code.message());
+            let path = &dir.path;
+            let cause = code.message();
             outcome::report_if_plain(format_args!(
                 "{path} of broker {id} cannot be read: {cause}"
             ));

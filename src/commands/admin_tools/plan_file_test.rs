@@ -32,7 +32,8 @@ fn a_damaged_plan_is_refused_or_has_distinct_replicas() {
     println!("seed {seed}");
     let mut random = TestRng(seed);
     let signs = br#"{}[]",:-.e0123 "#;
-    let (mut accepted, mut refused) = (0, 0);
+    let mut accepted = 0;
+    let mut refused = 0;
     for _ in 0..20_000 {
         let mut bytes = PLAN.as_bytes().to_vec();
         for _ in 0..=random.next_below(2) {

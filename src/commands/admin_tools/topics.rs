@@ -217,9 +217,10 @@ async fn execute(options: &Options) -> Result<(), Exception> {
     let mut admin = admin::connect_with(options).await?;
     if options.has("list") {
         let names = matching_topics(&mut admin, options).await?;
-        match json_output::is_wanted() {
-            true => json_output::print_list("topics", names.iter().map(|it| json!({ "name": it }))),
-            false => _ = print_line(names.join("\n")),
+        if json_output::is_wanted() {
+            json_output::print_list("topics", names.iter().map(|it| json!({ "name": it })))
+        } else {
+            _ = print_line(names.join("\n"));
         }
         Ok(())
     } else if options.has("describe") {
@@ -663,7 +664,8 @@ fn print_partition(name: &str, partition: &PartitionState, reassignment: Option<
         Some(id) => id.to_string(),
     };
     let change = reassignment.map_or_else(String::new, |change| {
-        let (adding, removing) = (ids(&change.adding), ids(&change.removing));
+        let adding = ids(&change.adding);
+        let removing = ids(&change.removing);
         format!("\tAdding Replicas: {adding}\tRemoving Replicas: {removing}")
     });
     let elr =

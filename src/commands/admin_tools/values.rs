@@ -82,7 +82,8 @@ pub(super) fn ratio(text: &str) -> Result<f64, String> {
         (value, "" | "x") => in_range(value, 1e6, units::number),
         _ => Err("write a ratio such as 2:1".to_owned()),
     };
-    let (raw, compressed) = (side(raw)?, side(compressed)?);
+    let raw = side(raw)?;
+    let compressed = side(compressed)?;
     // Kafka's clients report 2:1 as a compression rate of 0.5.
     if raw < compressed && (compressed != 1.0 || !text.contains(':')) {
         return Err(format!(
@@ -109,9 +110,10 @@ pub(super) fn retention(text: &str) -> Result<f64, String> {
 pub(super) fn interval(text: &str) -> Result<Duration, String> {
     let (value, unit) = number_and_unit(text)?;
     let seconds = in_range(value * seconds_of(unit)?, DAY, units::time)?;
-    match seconds < 0.1 {
-        true => Err("the value must be at least 100ms".to_owned()),
-        false => Ok(Duration::from_secs_f64(seconds)),
+    if seconds < 0.1 {
+        Err("the value must be at least 100ms".to_owned())
+    } else {
+        Ok(Duration::from_secs_f64(seconds))
     }
 }
 
@@ -140,9 +142,10 @@ fn seconds_of(unit: &str) -> Result<f64, String> {
 
 fn whole(text: &str) -> Result<f64, String> {
     let count = scaled_count(text)?;
-    match count.fract() == 0.0 {
-        true => Ok(count),
-        false => Err("the value must be a whole number".to_owned()),
+    if count.fract() == 0.0 {
+        Ok(count)
+    } else {
+        Err("the value must be a whole number".to_owned())
     }
 }
 

@@ -69,7 +69,8 @@ impl Cluster {
         for node in self.running_brokers() {
             let ends = ends.clone();
             let done = node.on_broker(move |broker| async move {
-                let (replicas, raise) = (broker.replicas.clone(), RaiseOffsets(ends.clone()));
+                let replicas = broker.replicas.clone();
+                let raise = RaiseOffsets(ends.clone());
                 let deleted = tasks::spawn_blocking(move || replicas.delete_records_below(&ends));
                 deleted
                     .await

@@ -214,7 +214,8 @@ impl Cluster {
         T: Send + 'static,
         E: From<Fault> + Send + 'static,
     {
-        let (this, (done, result)) = (self.clone(), oneshot::channel());
+        let this = self.clone();
+        let (done, result) = oneshot::channel();
         self.changes.spawn_until_stopped("change", async move {
             let _turn = this.turn.lock().await;
             let result = tokio::select! {

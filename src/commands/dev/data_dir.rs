@@ -209,16 +209,14 @@ impl DataDir {
     pub(super) fn prepare_node(&self, id: NodeId) -> Result<(), Fault> {
         self.check_marks()?;
         let dir = self.location.of_node(id);
-        match is_marked(&dir) {
-            true => Ok(()),
-            false => mark(&dir),
-        }
+        if is_marked(&dir) { Ok(()) } else { mark(&dir) }
     }
 
     /// Replaces the directories of all nodes, which must have ended. The old ones are deleted later.
     pub(super) async fn reset(self: &Arc<Self>) -> Result<(), Fault> {
         let permit = self.deletions.clone().acquire_owned().await;
-        let (this, (done, replaced)) = (self.clone(), oneshot::channel());
+        let this = self.clone();
+        let (done, replaced) = oneshot::channel();
         tasks::spawn_blocking(move || {
             let _permit = permit;
             let resets = this.resets().saturating_add(1);
@@ -354,9 +352,12 @@ fn find_foreign_node(cluster: &Path) -> Result<Option<PathBuf>, Fault> {
     if is_log_dir(cluster) {
         return Ok(Some(cluster.to_owned()));
     }
-    let find = |node: PathBuf| match is_marked(&node) {
-        true => log_dir_below(&node),
-        false => may_have_data(&node).then_some(node),
+    let find = |node: PathBuf| {
+        if is_marked(&node) {
+            log_dir_below(&node)
+        } else {
+            may_have_data(&node).then_some(node)
+        }
     };
     let names = list(cluster)?;
     Ok(names.iter().map(|name| cluster.join(name)).find_map(find))

@@ -76,7 +76,8 @@ impl Cluster {
             // The only node has no successor.
             return Ok(());
         }
-        let (image, running) = (self.image()?, self.running_ids());
+        let image = self.image()?;
+        let running = self.running_ids();
         for topic in image.topics.iter() {
             for partition in topic.partitions.values().filter(|it| it.has_leader()) {
                 // A coordinator must commit what expires.
@@ -132,7 +133,9 @@ async fn expire_transactions(broker: RunningBroker) -> Result<(), Pending> {
     let coordinator = &broker.services.transactions;
     for index in broker.working_coordinators(TRANSACTION_STATE_TOPIC) {
         coordinator.send_to_partition(index, AbortTimedOut).await?;
-        (coordinator.send_to_partition(index, RemoveExpiredIds)).await?;
+        coordinator
+            .send_to_partition(index, RemoveExpiredIds)
+            .await?;
     }
     Ok(())
 }
@@ -146,7 +149,8 @@ async fn expire_offsets(broker: RunningBroker) -> Result<(), Pending> {
 }
 
 async fn clean_logs_of(broker: Arc<BrokerServices>) -> Result<(), Pending> {
-    let (replicas, group) = (broker.replicas.clone(), broker.node.shutdown.clone());
+    let replicas = broker.replicas.clone();
+    let group = broker.node.shutdown.clone();
     let (done, result) = oneshot::channel();
     // The node waits for this task before it closes its logs, even if the caller has given up.
     broker.node.shutdown.spawn("clean-logs", async move {

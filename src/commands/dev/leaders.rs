@@ -68,15 +68,17 @@ impl Cluster {
     /// Succeeds if `node` leads the partition and its reassignment has ended; otherwise asks for the
     /// election if that can succeed.
     async fn elect(&self, name: &TopicPartition, node: NodeId) -> Result<(), Pending> {
-        let (image, running) = (self.image()?, self.running_ids());
+        let image = self.image()?;
+        let running = self.running_ids();
         let partition = image.partition(&name.topic, name.partition);
         let partition = partition.ok_or_else(|| Pending::new("the topic was deleted"))?;
         if partition.leader == node && partition.has_preferred_leader() {
             // A reassignment does not end while one of its remaining replicas is down.
             let is_gone = |id: &NodeId| !running.contains(id) && !partition.removing.contains(id);
-            return match !partition.is_reassigning() || partition.replicas.iter().any(is_gone) {
-                true => Ok(()),
-                false => Err(Pending::new("the reassignment has not ended")),
+            return if !partition.is_reassigning() || partition.replicas.iter().any(is_gone) {
+                Ok(())
+            } else {
+                Err(Pending::new("the reassignment has not ended"))
             };
         }
         if !partition.isr.contains(&node) {

@@ -30,7 +30,8 @@ impl Cluster {
     pub(super) async fn end_writes(self: &Arc<Self>) -> Result<(), Pending> {
         // The deletion of a fault has released the writes that it delayed.
         self.wait_for_writes().await;
-        let (first, deadline) = (self.open_transactions().await?, clock::now() + GRACE);
+        let first = self.open_transactions().await?;
+        let deadline = clock::now() + GRACE;
         let mut open = first.clone();
         while !open.is_disjoint(&first) && clock::now() < deadline {
             clock::sleep(PAUSE).await;
@@ -75,7 +76,8 @@ impl Cluster {
 
     /// The limit is for a write that itself waits for the reset.
     async fn wait_for_writes(&self) {
-        let (journal, deadline) = (&self.requests.journal, clock::now() + GRACE);
+        let journal = &self.requests.journal;
+        let deadline = clock::now() + GRACE;
         let last = journal.last_sequence();
         while journal.has_pending(&WRITES, last) && clock::now() < deadline {
             clock::sleep(PAUSE).await;

@@ -165,7 +165,8 @@ impl NodeOptions<'_> {
     }
 
     fn of_node(&self, id: NodeId) -> Vec<(&'static str, String)> {
-        let (controller, voter) = (self.controller(), self.ports.controller.address);
+        let controller = self.controller();
+        let voter = self.ports.controller.address;
         let mut options = vec![
             ("node.id", id.to_string()),
             ("log.dirs", self.location.of_node(id).display().to_string()),
@@ -173,9 +174,11 @@ impl NodeOptions<'_> {
             ("controller.listener.names", "CONTROLLER".to_owned()),
             ("inter.broker.listener.name", "INTERNAL".to_owned()),
         ];
-        let (mut roles, mut listeners) = (Vec::new(), Vec::new());
+        let mut roles = Vec::new();
+        let mut listeners = Vec::new();
         if let Some(ports) = self.ports.brokers.get(&id) {
-            let (client, internal) = (ports.client.address, ports.internal.address);
+            let client = ports.client.address;
+            let internal = ports.internal.address;
             let advertised = HttpAddress {
                 host: self.ports.specific_host().unwrap_or("localhost").to_owned(),
                 port: client.port(),

@@ -58,7 +58,8 @@ impl From<ErrorCode> for Pending {
 
 impl From<Refusal> for Pending {
     fn from(refusal: Refusal) -> Self {
-        let (code, message) = (refusal.code.name(), refusal.message_or_default());
+        let code = refusal.code.name();
+        let message = refusal.message_or_default();
         Self::new(format_args!(
             "the controller responds with {code}: {message}"
         ))
@@ -70,10 +71,12 @@ pub(super) async fn retry<T, F>(limit: Duration, check: impl Fn() -> F) -> Resul
 where
     F: Future<Output = Result<T, Pending>>,
 {
-    let (deadline, mut backoff) = (clock::now() + limit, Backoff::doubling(PAUSE_MIN));
+    let deadline = clock::now() + limit;
+    let mut backoff = Backoff::doubling(PAUSE_MIN);
     let time_left = || deadline.saturating_duration_since(clock::now());
     loop {
-        let (is_last, time) = (time_left().is_zero(), time_left().max(CHECK_TIME_MIN));
+        let is_last = time_left().is_zero();
+        let time = time_left().max(CHECK_TIME_MIN);
         match clock::timeout(time, Box::pin(check())).await {
             Ok(Err(_)) if !is_last => {}
             Ok(result) => return result,
@@ -92,7 +95,8 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn the_last_check_runs_at_the_deadline() {
         for limit_ms in [0, 1, 995] {
-            let (limit, started) = (Duration::from_millis(limit_ms), clock::now());
+            let limit = Duration::from_millis(limit_ms);
+            let started = clock::now();
             let check =
                 || async { Err::<(), _>(Pending::new((clock::now() - started).as_millis())) };
             assert_eq!(

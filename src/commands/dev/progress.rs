@@ -35,7 +35,8 @@ pub(super) async fn check_stable(
     members: Option<usize>,
 ) -> Result<(), Pending> {
     let group = Group::describe(cluster, id).await?;
-    let (state, count) = (&*group.state, group.members.len());
+    let state = &*group.state;
+    let count = group.members.len();
     let is_reached = match members {
         Some(0) => count == 0,
         Some(_) | None => state == "Stable" && members.is_none_or(|it| it == count),
@@ -53,7 +54,8 @@ pub(super) async fn check_stable(
 
 /// A consumer looks up `latest` only after the rebalance, unless its group has committed an offset.
 async fn check_positions(cluster: &Cluster, id: &Arc<str>, group: &Group) -> Result<(), Pending> {
-    let (image, mut positions) = (cluster.image()?, BTreeMap::new());
+    let image = cluster.image()?;
+    let mut positions = BTreeMap::new();
     for (member, partitions) in &group.members {
         for partition in partitions {
             let position = cluster.requests.positions.of(member, *partition);
@@ -274,7 +276,9 @@ impl HasRecords {
         if self.counted.lock().is_empty() {
             cluster.settle().await?;
         }
-        let (mut total, mut failure, enough) = (0, None, self.count);
+        let mut total = 0;
+        let mut failure = None;
+        let enough = self.count;
         for partition in &partitions {
             let known = self.counted.lock().get(&partition.key()).copied();
             let (start, before) = known.unwrap_or_default();

@@ -38,7 +38,9 @@ impl RegistryRelay {
         } else {
             "http"
         };
-        let (listener, tasks, cluster) = (self.0.listen()?, Tasks::new(), cluster.clone());
+        let listener = self.0.listen()?;
+        let tasks = Tasks::new();
+        let cluster = cluster.clone();
         tasks
             .clone()
             .spawn_until_stopped("registry-relay", async move {

@@ -92,7 +92,8 @@ impl Cluster {
         T: Send + 'static,
     {
         let no_leader = |_| Pending::new(format_args!("{} has no leader", of.name));
-        let (node, (topic, index)) = (self.node(of.leader).map_err(no_leader)?, of.key());
+        let node = self.node(of.leader).map_err(no_leader)?;
+        let (topic, index) = of.key();
         let done = node.on_broker(move |broker| async move {
             let partition = broker.replicas.hosted_partition(topic, index)?;
             partition.check_leader(-1)?;
@@ -110,7 +111,8 @@ impl Cluster {
     where
         A: Request<GroupMachine, Response: Send + 'static> + Send + 'static,
     {
-        let (image, group) = (self.image()?, group.clone());
+        let image = self.image()?;
+        let group = group.clone();
         if image.topics.topic_by_name(GROUP_METADATA_TOPIC).is_none() {
             return Ok(None);
         }
@@ -132,10 +134,8 @@ impl Cluster {
     where
         A: Request<TxnMachine, Response: Send + 'static> + Send + 'static,
     {
-        let (leader, id) = (
-            shards::leader_of(&*self.image()?, TRANSACTION_STATE_TOPIC, id),
-            id.clone(),
-        );
+        let leader = shards::leader_of(&*self.image()?, TRANSACTION_STATE_TOPIC, id);
+        let id = id.clone();
         let node =
             self.node(leader.ok_or_else(|| Pending::new("the transaction has no coordinator"))?)?;
         node.on_broker(

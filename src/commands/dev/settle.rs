@@ -49,11 +49,13 @@ impl Cluster {
     /// Gives all followers the high watermarks of their leaders, which the next response would bring
     /// only after `replica.fetch.wait.max.ms`.
     pub(super) async fn share_high_watermarks(&self) -> Result<(), Pending> {
-        let (brokers, mut committed) = (self.running_brokers(), FastMap::default());
+        let brokers = self.running_brokers();
+        let mut committed = FastMap::default();
         for node in &brokers {
             let led = node.on_broker(|broker| async move {
                 let led = broker.replicas.partitions().into_iter().filter_map(|it| {
-                    let (offset, role) = (it.high_watermark(), it.check_leader(-1).ok()?);
+                    let offset = it.high_watermark();
+                    let role = it.check_leader(-1).ok()?;
                     Some((it.key(), (offset, role.leader_epoch)))
                 });
                 Ok(Vec::from_iter(led))
@@ -154,7 +156,8 @@ impl RunningBroker {
 
     /// Whether a running member of the ISR, which may become the leader, lacks records below `offset`.
     fn has_follower_below(&self, leader: &Partition, offset: i64) -> bool {
-        let (state, end) = (leader.leader_and_isr(), leader.reader().log_end_offset());
+        let state = leader.leader_and_isr();
+        let end = leader.reader().log_end_offset();
         let followers = state.isr.iter().filter(|id| self.running.contains(id));
         let mut lags = followers.filter_map(|id| leader.follower_lag(*id));
         lags.any(|lag| end - lag < offset)

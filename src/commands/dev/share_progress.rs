@@ -58,7 +58,8 @@ async fn read(
     group: &Arc<str>,
     partitions: Assignment,
 ) -> Result<Vec<Progress>, Pending> {
-    let (image, group) = (cluster.image()?, group.clone());
+    let image = cluster.image()?;
+    let group = group.clone();
     let leader = shards::leader_of(&image, GROUP_METADATA_TOPIC, &group);
     let node = cluster.node(leader.ok_or_else(|| Pending::new("the group has no coordinator"))?)?;
     let found = node.on_broker(move |broker| async move {

@@ -56,7 +56,9 @@ pub(super) struct Store {
 impl Store {
     pub(super) fn of(config: &BrokerConfig, data: &DataDir) -> Option<Self> {
         Some(Self {
-            location: (config.remote_store()).filter(|_| !config.remote_log_storage_read_only)?,
+            location: config
+                .remote_store()
+                .filter(|_| !config.remote_log_storage_read_only)?,
             config: config.clone(),
             cluster_id: data.cluster_id(),
             has_random_id: data.has_random_id(),
@@ -70,7 +72,8 @@ impl Store {
     pub(super) async fn add_broker(&mut self, config: &BrokerConfig) {
         if let Some(directory) = config.metadata_dir() {
             let find = move || Place::find(directory.as_ref(), "").ok();
-            (self.places).extend(tasks::spawn_blocking(find).await.ok().flatten());
+            self.places
+                .extend(tasks::spawn_blocking(find).await.ok().flatten());
         }
         if let (StoreLocation::Directory(root), None) = (&self.location, &self.owner_dir) {
             let owner = Path::new(root).join(OWNER_KEY);
@@ -100,7 +103,9 @@ impl Store {
     /// Lets the next cluster use the store. All nodes must have ended. It can be repeated after a failure.
     pub(super) async fn release(&mut self) -> Result<(), StoreFault> {
         self.ask(self.release_if_own()).await?;
-        (self.places, self.owner_dir, self.is_used) = (Vec::new(), None, false);
+        self.places = Vec::new();
+        self.owner_dir = None;
+        self.is_used = false;
         Ok(())
     }
 
@@ -140,7 +145,8 @@ impl Store {
 
     /// Returns `None` unless the store has an owner with the id of this cluster.
     async fn open(&self) -> Result<Option<(Objects, Owner)>, String> {
-        let (location, config) = (self.location.clone(), self.config.clone());
+        let location = self.location.clone();
+        let config = self.config.clone();
         let owner_dir = self.owner_dir.clone();
         let open = move || {
             if owner_dir.is_some_and(|it| is_moved(&it, &location)) {

@@ -130,7 +130,8 @@ async fn consume(options: &Options) -> Result<ExitCode, ExitCode> {
     let failed = |error| fail(&error);
     let (properties, group_id) = client_properties(options)?;
     let mut printer = Printer::new(options, options.either("property", "formatter-property")?)?;
-    let (partition, offset) = (options.number("partition")?, first_offset(options)?);
+    let partition = options.number("partition")?;
+    let offset = first_offset(options)?;
     let servers = options.value(BOOTSTRAP_SERVER.name).unwrap_or_default();
     let cluster = cluster_of(
         &properties,
@@ -143,10 +144,8 @@ async fn consume(options: &Options) -> Result<ExitCode, ExitCode> {
     let subscription = settings::subscription(options, &properties).map_err(failed)?;
     let has_end = options.has("until-end") || options.has("tail");
     if has_end {
-        (
-            consumer_options.stops_at_end,
-            consumer_options.creates_topics,
-        ) = (true, false);
+        consumer_options.stops_at_end = true;
+        consumer_options.creates_topics = false;
         printer.expect_end(properties.duration("default.api.timeout.ms", API_TIMEOUT_MS));
     }
     let partitions = Partitions {
@@ -264,7 +263,8 @@ fn check(options: &Options) -> Result<(), ExitCode> {
 
 /// The group id from `--group` or the properties, which must not contradict each other.
 fn group_id(options: &Options, properties: &ClientProperties) -> Result<Option<String>, ExitCode> {
-    let (option, property) = (options.value("group"), properties.get("group.id"));
+    let option = options.value("group");
+    let property = properties.get("group.id");
     if let (Some(option), Some(property)) = (option, property)
         && option != property
     {

@@ -146,17 +146,16 @@ impl Progress {
     /// The columns after the first two: the totals, and the rates since `before`.
     fn columns(&self, before: &Self) -> String {
         let mib = |bytes: usize| bytes as f64 / f64::from(1 << 20);
-        let (time, rebalance) = (
-            self.time - before.time,
-            self.rebalance_time - before.rebalance_time,
-        );
+        let time = self.time - before.time;
+        let rebalance = self.rebalance_time - before.rebalance_time;
         let fetch = time.saturating_sub(rebalance);
         let read = [
             mib(self.bytes - before.bytes),
             (self.records - before.records) as f64,
         ];
         let rates = |span: Duration| read.map(|it| it / span.as_secs_f64().max(1e-6));
-        let ([mib_rate, rate], [fetch_mib_rate, fetch_rate]) = (rates(time), rates(fetch));
+        let [mib_rate, rate] = rates(time);
+        let [fetch_mib_rate, fetch_rate] = rates(fetch);
         format!(
             "{:.4}, {mib_rate:.4}, {}, {rate:.4}, {}, {}, {fetch_mib_rate:.4}, {fetch_rate:.4}",
             mib(self.bytes),
@@ -180,10 +179,8 @@ async fn run(options: &Options) -> Result<(), ReadError> {
     let generated = || format!("perf-consumer-{}", random::random_below(100_000));
     let group_id = options.value("group").map_or_else(generated, str::to_owned);
     let mut subscriber = subscribe(options, &group_id).await?;
-    let (is_detailed, start_time) = (
-        options.has("show-detailed-stats"),
-        format_datetime(pattern, clock::wall_ms())?,
-    );
+    let is_detailed = options.has("show-detailed-stats");
+    let start_time = format_datetime(pattern, clock::wall_ms())?;
     if !options.has("hide-header") {
         let first = if is_detailed {
             "time, threadId"
@@ -198,10 +195,12 @@ async fn run(options: &Options) -> Result<(), ReadError> {
         bytes: 0,
         rebalance_time: Duration::ZERO,
     };
-    let (mut progress, mut reported) = (first, first);
+    let mut progress = first;
+    let mut reported = first;
     while progress.records < count {
         let polled = clock::timeout(Duration::from_millis(timeout_ms), subscriber.poll()).await;
-        (progress.time, progress.rebalance_time) = (clock::now(), subscriber.rebalance_time);
+        progress.time = clock::now();
+        progress.rebalance_time = subscriber.rebalance_time;
         let Ok(polled) = polled else {
             let message = format!(
                 "only {} of {count} records were read, and then none for {timeout_ms} ms (--timeout)",

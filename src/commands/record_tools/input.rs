@@ -54,7 +54,8 @@ pub(super) fn read_lines(is_stopped: watch::Receiver<bool>) -> Result<Lines, Exc
     let (sender, queue) = mpsc::channel(QUEUED_LINES);
     let read = move || {
         let prints_prompt = io::stdin().is_terminal() && io::stdout().is_terminal();
-        let (mut input, mut is_after_cr) = (io::stdin().lock(), false);
+        let mut input = io::stdin().lock();
+        let mut is_after_cr = false;
         let mut is_first = true;
         loop {
             if prints_prompt {

@@ -35,7 +35,8 @@ impl Latencies {
 
     /// The line for one interval.
     pub(super) fn progress(&self, now: Instant) -> String {
-        let (records, [rate, mib, mean, max]) = (self.records, self.figures(now));
+        let records = self.records;
+        let [rate, mib, mean, max] = self.figures(now);
         format!(
             "{records} records sent, {rate:.1} records/sec ({mib:.2} MB/sec), {mean:.1} ms avg latency, \
              {max:.1} ms max latency."
@@ -44,7 +45,8 @@ impl Latencies {
 
     /// The line at the end. `kind` follows the number of records.
     pub(super) fn total(&self, now: Instant, kind: &str) -> String {
-        let (records, [rate, mib, mean, max]) = (self.records, self.figures(now));
+        let records = self.records;
+        let [rate, mib, mean, max] = self.figures(now);
         let [p50, p95, p99, p999] = [500, 950, 990, 999].map(|it| self.percentile(it));
         format!(
             "{records}{kind} records sent, {rate:.6} records/sec ({mib:.2} MB/sec), {mean:.2} ms avg \

@@ -284,9 +284,10 @@ impl Printer {
         if let Err(why) = written.map_err(std::io::Error::other).flatten() {
             print_error("Unable to write to standard out, closing consumer.");
             // A reader such as `head` ends the tool on purpose; a full disk does not.
-            return Err(match why.kind() == ErrorKind::BrokenPipe {
-                true => ExitCode::SUCCESS,
-                false => fail(&why),
+            return Err(if why.kind() == ErrorKind::BrokenPipe {
+                ExitCode::SUCCESS
+            } else {
+                fail(&why)
             });
         }
         source.advance(count);
@@ -300,7 +301,8 @@ impl Printer {
         records: &[ReceivedRecord],
         wanted: Option<u64>,
     ) -> std::io::Result<(Vec<u8>, usize)> {
-        let (mut text, mut count) = (Vec::new(), 0);
+        let mut text = Vec::new();
+        let mut count = 0;
         while let Some(record) = records.get(count)
             && text.len() < WRITE_BYTES
             && wanted != Some(count as u64)

@@ -365,7 +365,8 @@ impl Writer<'_> {
 
     /// Reports the records that were given up. With `--sync` the first one ends the tool.
     fn report(&mut self, failed: &[FailedBatch]) -> Result<(), Exception> {
-        let (topic, mut result) = (self.topic, Ok(()));
+        let topic = self.topic;
+        let mut result = Ok(());
         for batch in failed {
             let error = exception_of(topic, batch);
             if self.waits_for_each_record {

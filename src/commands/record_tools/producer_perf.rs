@@ -184,7 +184,8 @@ async fn run(call: &Call) -> Result<ExitCode, Exception> {
             "Warmup first {warm_up} records. Steady state results will print after the complete test summary."
         ));
     }
-    let (began, linger) = (clock::now(), properties.duration("linger.ms", 5));
+    let began = clock::now();
+    let linger = properties.duration("linger.ms", 5);
     let mut test = Test {
         producer,
         topic,
@@ -196,8 +197,8 @@ async fn run(call: &Call) -> Result<ExitCode, Exception> {
         has_failed: false,
         lost: LostRecords::default(),
     };
-    let (is_transactional, mut transaction_start) =
-        (properties.get("transactional.id").is_some(), began);
+    let is_transactional = properties.get("transactional.id").is_some();
+    let mut transaction_start = began;
     for number in 0..count {
         if rate > 0.0 {
             test.wait_until(

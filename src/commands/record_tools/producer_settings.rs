@@ -122,8 +122,9 @@ fn partitioner(properties: &ClientProperties) -> Result<Partitioner, Exception> 
 
 /// The exception with which Java's producer reports records that it has given up.
 pub(super) fn exception_of(topic: &str, batch: &FailedBatch) -> Exception {
-    match batch.error == ErrorCode::TopicAuthorizationFailed {
-        true => Exception::unauthorized_topic(topic),
-        false => Exception::from_code(batch.error.code(), batch.message.as_deref()),
+    if batch.error == ErrorCode::TopicAuthorizationFailed {
+        Exception::unauthorized_topic(topic)
+    } else {
+        Exception::from_code(batch.error.code(), batch.message.as_deref())
     }
 }

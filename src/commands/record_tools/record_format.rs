@@ -179,9 +179,10 @@ impl RecordFormat {
             }
             self.write_column(*column, record, out)?;
         }
-        match self.columns.is_empty() {
-            true => Ok(()),
-            false => out.write_all(self.line_separator.as_bytes()),
+        if self.columns.is_empty() {
+            Ok(())
+        } else {
+            out.write_all(self.line_separator.as_bytes())
         }
     }
 

@@ -146,7 +146,8 @@ const KNOWN_PREFIXES: [&str; 2] = ["config.providers.", "sasl.oauthbearer.header
 
 /// Checks the values of a client's options, and warns of those that have no effect.
 pub(crate) fn check(client: ClientKind, given: &[(&str, &str)]) -> Result<(), Exception> {
-    let (mut without_effect, mut unknown) = (Vec::new(), Vec::new());
+    let mut without_effect = Vec::new();
+    let mut unknown = Vec::new();
     for &(name, value) in given {
         let mut rows = OPTIONS.iter().filter(|row| row.0 == name);
         let Some((_, _, kind, effect)) = rows.clone().find(|row| row.1.contains(&client)) else {

@@ -207,17 +207,19 @@ impl Exception {
 
     /// The message that reaches the `main` of a tool. The error of a request is wrapped on its way.
     pub fn outer_message(&self) -> String {
-        match self.is_of_request() {
-            true => self.to_string(),
-            false => self.message.clone(),
+        if self.is_of_request() {
+            self.to_string()
+        } else {
+            self.message.clone()
         }
     }
 
     /// The message, with the class if only Java's stack trace would show what is wrong.
     pub fn summary(&self) -> String {
-        match self.class == NO_SUCH_FILE {
-            true => self.to_string(),
-            false => self.message.clone(),
+        if self.class == NO_SUCH_FILE {
+            self.to_string()
+        } else {
+            self.message.clone()
         }
     }
 

@@ -107,9 +107,10 @@ impl OptionSpec {
     /// Whether the next word is the optional value of this option.
     fn takes(&self, word: &str) -> bool {
         let is_number = |value: &str| value.starts_with("Integer") || value.starts_with("Long");
-        match self.value.is_some_and(is_number) {
-            true => word.parse::<i64>().is_ok(),
-            false => word == "-" || !word.starts_with('-'),
+        if self.value.is_some_and(is_number) {
+            word.parse::<i64>().is_ok()
+        } else {
+            word == "-" || !word.starts_with('-')
         }
     }
 }
@@ -371,12 +372,11 @@ impl Options {
             let port = address.rsplit_once(':').map(|(_, port)| port.trim());
             port.is_some_and(|port| port.parse::<u16>().is_ok())
         };
-        match servers.split(',').all(has_port) {
-            true => Ok(()),
-            false => {
-                let message = "Please provide valid host:port like host1:9091,host2:9092\n";
-                Err(self.reject(message))
-            }
+        if servers.split(',').all(has_port) {
+            Ok(())
+        } else {
+            let message = "Please provide valid host:port like host1:9091,host2:9092\n";
+            Err(self.reject(message))
         }
     }
 

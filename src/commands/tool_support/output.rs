@@ -25,9 +25,10 @@ enum Stream {
 impl Stream {
     /// The stream for all that is not an error.
     fn normal() -> Self {
-        match is_stdout_reserved() {
-            true => Self::Error,
-            false => Self::Out,
+        if is_stdout_reserved() {
+            Self::Error
+        } else {
+            Self::Out
         }
     }
 
@@ -38,9 +39,10 @@ impl Stream {
     }
 
     fn shown(self, text: String, layout: &[char]) -> String {
-        match self.is_terminal() {
-            true => escape(&text, layout),
-            false => text,
+        if self.is_terminal() {
+            escape(&text, layout)
+        } else {
+            text
         }
     }
 
@@ -62,9 +64,10 @@ pub fn controls_terminal(c: char) -> bool {
 fn escape(text: &str, layout: &[char]) -> String {
     let mut out = String::with_capacity(text.len());
     for c in text.chars() {
-        match controls_terminal(c) && !layout.contains(&c) {
-            true => out.extend(c.escape_default()),
-            false => out.push(c),
+        if controls_terminal(c) && !layout.contains(&c) {
+            out.extend(c.escape_default())
+        } else {
+            out.push(c)
         }
     }
     out

@@ -48,20 +48,17 @@ impl RegistryClient {
             "each URL of the schema registry must have the form http://HOST:PORT or https://HOST:PORT, \
              with any password in percent-encoding",
         )?;
-        let (user_info, token) = (
-            own.remove("basic.auth.user.info"),
-            own.remove("bearer.auth.token"),
-        );
+        let user_info = own.remove("basic.auth.user.info");
+        let token = own.remove("bearer.auth.token");
         // The whole value would be sent as the user's name, which servers log.
         if user_info.as_ref().is_some_and(|it| !it.contains(':')) {
             return Err("basic.auth.user.info must have the form USER:PASSWORD".to_owned());
         }
-        let tls = match urls.iter().any(|it| it.scheme() == "https") {
-            true => {
-                let options = TlsOptions::of_client(&own).map_err(|why| why.message)?;
-                tls::client_config(&options).map_err(|why| why.to_string())?
-            }
-            false => tls::client_config_without_trust(),
+        let tls = if urls.iter().any(|it| it.scheme() == "https") {
+            let options = TlsOptions::of_client(&own).map_err(|why| why.message)?;
+            tls::client_config(&options).map_err(|why| why.to_string())?
+        } else {
+            tls::client_config_without_trust()
         };
         // Credentials go to no other server.
         let client = Client::builder()

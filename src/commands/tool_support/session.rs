@@ -174,7 +174,8 @@ impl ClientProperties {
     /// whose providers and files a tool does not need.
     fn with_provided_values(&self) -> Result<Self, Exception> {
         let failed = |why: ConfigError| Exception::config(why.message);
-        let (given, mut resolved) = (self.0.clone().into_iter().collect(), self.0.clone());
+        let given = self.0.clone().into_iter().collect();
+        let mut resolved = self.0.clone();
         for (name, value) in resolved.iter_mut().filter(|it| it.1.contains("${")) {
             let mut prefixes = ["sasl.", "ssl.", "security.protocol", "client.id"].into_iter();
             if prefixes.any(|it| name.starts_with(it)) {

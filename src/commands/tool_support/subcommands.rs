@@ -224,7 +224,8 @@ impl Parser {
                 Stop::Help => print_line(self.help(command)),
                 Stop::Version => print_line(KAFKA_VERSION),
                 Stop::Invalid(why) => {
-                    let (usage, program) = (self.usage(command), self.program);
+                    let usage = self.usage(command);
+                    let program = self.program;
                     outcome::report_usage_or(&why, || {
                         print_error(format_args!("{usage}\n{program}: error: {why}"));
                     });
@@ -281,7 +282,8 @@ impl Parser {
     }
 
     fn usage(&self, command: Option<&Command>) -> String {
-        let (program, own) = (self.program, synopsis(self.arguments));
+        let program = self.program;
+        let own = synopsis(self.arguments);
         match command {
             Some(Command {
                 name, arguments, ..
@@ -425,9 +427,10 @@ fn split_word<'a>(
         None => (word, Inline::Nothing),
     };
     let long_names = known.iter().chain([&HELP]).map(|one| (one.long, one));
-    let named = match name.len() > 2 {
-        true => complete("option", name, long_names)?,
-        false => find_short(known, name),
+    let named = if name.len() > 2 {
+        complete("option", name, long_names)?
+    } else {
+        find_short(known, name)
     };
     let attached = || {
         let (name, rest) = word.split_at_checked(2)?;
@@ -477,9 +480,10 @@ fn synopsis(arguments: &[Argument]) -> String {
             Presence::OneOf => choices.push(text),
         }
     }
-    match choices.is_empty() {
-        true => out,
-        false => format!("{out} ({})", choices.join(" | ")),
+    if choices.is_empty() {
+        out
+    } else {
+        format!("{out} ({})", choices.join(" | "))
     }
 }
 

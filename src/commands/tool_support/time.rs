@@ -32,9 +32,13 @@ fn datetime_ms(text: &str) -> Option<i64> {
     let fields = Regex::new(pattern).ok()?.captures(text)?;
     let field = |index: usize| fields.get(index)?.as_str().parse::<i64>().ok();
     let below = |index: usize, limit: i64| field(index).filter(|value| *value < limit);
-    let (year, month, day) = (fields[1].parse(), fields[2].parse(), fields[3].parse());
+    let year = fields[1].parse();
+    let month = fields[2].parse();
+    let day = fields[3].parse();
     let date = NaiveDate::from_ymd_opt(year.ok()?, month.ok()?, day.ok()?)?;
-    let (hour, minute, second) = (below(4, 24)?, below(5, 60)?, below(6, 60)?);
+    let hour = below(4, 24)?;
+    let minute = below(5, 60)?;
+    let second = below(6, 60)?;
     let time_ms = ((hour * 60 + minute) * 60 + second) * 1000 + below(7, 1000)?;
     let offset_minutes = match fields.get(8) {
         None => 0,
@@ -68,7 +72,8 @@ fn duration_ms(text: &str) -> Option<i64> {
         Some(rest) => (-1, rest),
         None => (1, text.strip_prefix('+').unwrap_or(&text)),
     };
-    let (mut days, mut time) = (text.strip_prefix('P')?, "");
+    let mut days = text.strip_prefix('P')?;
+    let mut time = "";
     if let Some(parts) = days.split_once('T') {
         (days, time) = parts;
         // A T must be followed by a time.

@@ -17,9 +17,12 @@ use barnabas_tool_support::output::{print_line, print_single_error, print_single
 
 /// Kafka's tool meets an unreachable cluster only in its first request.
 pub(super) fn connected(result: Result<Admin, Exception>) -> Result<Admin, Exception> {
-    result.map_err(|error| match error.is(ErrorCode::RequestTimedOut) {
-        true => error.wrap(EXECUTION_EXCEPTION),
-        false => error,
+    result.map_err(|error| {
+        if error.is(ErrorCode::RequestTimedOut) {
+            error.wrap(EXECUTION_EXCEPTION)
+        } else {
+            error
+        }
     })
 }
 
@@ -47,14 +50,13 @@ pub(super) async fn add(
 /// Asks on standard input. Without an answer a script would take the ACLs for removed, so that is an
 /// error, as it is in Kafka's tool without a terminal.
 pub(super) fn confirm_removal(pattern: &Pattern, entries: &Entries) -> Result<bool, Exception> {
-    print_line(match entries.is_empty() {
-        true => format!(
-            "Are you sure you want to delete all ACLs for resource filter `{pattern}`? (y/n)"
-        ),
-        false => format!(
+    print_line(if entries.is_empty() {
+        format!("Are you sure you want to delete all ACLs for resource filter `{pattern}`? (y/n)")
+    } else {
+        format!(
             "Are you sure you want to remove ACLs: \n {}\n from resource filter `{pattern}`? (y/n)",
             lines(entries)
-        ),
+        )
     });
     let mut answer = String::new();
     match std::io::stdin().read_line(&mut answer) {
@@ -79,9 +81,10 @@ pub(super) async fn remove(
         permission: entry.permission,
         ..filter(pattern)
     });
-    let filters = match entries.is_empty() {
-        true => vec![filter(pattern)],
-        false => filters.collect(),
+    let filters = if entries.is_empty() {
+        vec![filter(pattern)]
+    } else {
+        filters.collect()
     };
     // A misspelled principal would look like a revocation. It is no error, since scripts repeat removals.
     let matches_none = outcome::is_plain()

@@ -110,9 +110,12 @@ impl From<Exception> for Failure {
 /// Rejects options that do not go together.
 pub(super) fn check(options: &Options) -> Result<(), ExitCode> {
     let has = |name| options.has(name);
-    let reject_if = |is_wrong: bool, message: &str| match is_wrong {
-        true => Err(options.reject(message)),
-        false => Ok(()),
+    let reject_if = |is_wrong: bool, message: &str| {
+        if is_wrong {
+            Err(options.reject(message))
+        } else {
+            Ok(())
+        }
     };
     reject_if(
         has(BOOTSTRAP_SERVER.name) && has(BOOTSTRAP_CONTROLLER.name),
@@ -256,9 +259,10 @@ fn operations(options: &Options, resource_type: ResourceType) -> Vec<OperationCo
         let found = OperationCode::NAMED.iter().find(|(_, name)| is_named(name));
         found.map_or(OperationCode(0), |(code, _)| *code)
     };
-    match options.has("operation") {
-        true => options.values("operation").map(parse).collect(),
-        false => vec![OperationCode::ALL],
+    if options.has("operation") {
+        options.values("operation").map(parse).collect()
+    } else {
+        vec![OperationCode::ALL]
     }
 }
 

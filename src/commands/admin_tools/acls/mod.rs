@@ -45,9 +45,10 @@ async fn execute(options: &Options) -> Result<(), Failure> {
         let mut admin = actions::connected(admin::connect_with(options).await)?;
         return Ok(actions::list(&mut admin, &patterns, &principals).await?);
     }
-    let entries = match options.has("add") {
-        true => arguments::entries_to_add(options)?,
-        false => arguments::entries(options)?,
+    let entries = if options.has("add") {
+        arguments::entries_to_add(options)?
+    } else {
+        arguments::entries(options)?
     };
     let mut admin = actions::connected(admin::connect_with(options).await)?;
     for (pattern, entries) in &entries {

@@ -193,13 +193,12 @@ fn summary(plan: &Plan, schema_changes: usize, is_dry_run: bool) -> String {
     let is_rewrite =
         |it: &&Change| matches!(it, Change::SetPassword(_, _, StoredPassword::Unknown));
     let rewrites = plan.changes.iter().filter(is_rewrite).count();
-    let (changes, kept) = (
-        plan.changes.len() + schema_changes - rewrites,
-        plan.kept.len(),
-    );
-    let outcome = match is_dry_run {
-        true => "Dry run, nothing was changed.",
-        false => "Done.",
+    let changes = plan.changes.len() + schema_changes - rewrites;
+    let kept = plan.kept.len();
+    let outcome = if is_dry_run {
+        "Dry run, nothing was changed."
+    } else {
+        "Done."
     };
     format!(
         "{outcome} Changes: {changes}, rewritten passwords: {rewrites}, kept differences: {kept}."

@@ -19,7 +19,8 @@ const PACE: Pace = Pace {
 fn a_running_move_counts_with_its_target() {
     let mut story = Story::new();
     let partition = story.create("a", 1).create("b", 1).partition("b", 0);
-    (partition.adding, partition.removing) = (vec![2], vec![3]);
+    partition.adding = vec![2];
+    partition.removing = vec![3];
     let layout = read::layout(&story.sample(), &["b".to_owned()]).unwrap();
     let [partition] = &layout.partitions[..] else {
         panic!("{layout:?}");

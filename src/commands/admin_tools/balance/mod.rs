@@ -58,9 +58,10 @@ async fn show(args: &BalanceArgs) -> Result<String, String> {
         text::warnings(&layout, &plan).iter().for_each(print_error);
         return Ok(file::format(&layout, &plan));
     }
-    let hint = match plan.is_empty() {
-        true => "",
-        false => "Nothing was changed; --execute carries the plan out.\n",
+    let hint = if plan.is_empty() {
+        ""
+    } else {
+        "Nothing was changed; --execute carries the plan out.\n"
     };
     Ok(text::format(&layout, &plan, pace(args)) + hint)
 }

@@ -41,15 +41,17 @@ pub(super) async fn read(
         let later = sampler.sample().await?;
         // A reassignment that ends within a sample leaves its old and its new replicas in it, as
         // if the partition had a higher replication factor.
-        let layout = match has_same_replicas(&sample, &later) {
-            true => layout(&sample, topics),
-            false => Err("the replicas keep changing; is another reassignment running?".to_owned()),
+        let layout = if has_same_replicas(&sample, &later) {
+            layout(&sample, topics)
+        } else {
+            Err("the replicas keep changing; is another reassignment running?".to_owned())
         };
         attempts += 1;
         if layout.is_ok() || attempts == ATTEMPTS {
-            return match topics.is_empty() {
-                true => Ok((layout?, find_hidden(sampler, &sample, drained).await)),
-                false => Ok((layout?, Hidden::default())),
+            return if topics.is_empty() {
+                Ok((layout?, find_hidden(sampler, &sample, drained).await))
+            } else {
+                Ok((layout?, Hidden::default()))
             };
         }
         clock::sleep(PAUSE).await;
@@ -108,8 +110,10 @@ fn examples(names: &BTreeSet<String>) -> String {
 fn has_same_replicas(earlier: &Sample, later: &Sample) -> bool {
     earlier.topics.iter().all(|(name, topic)| {
         let later = later.topics.get(name);
-        let mut pairs =
-            (topic.partitions.values()).zip(later.iter().flat_map(|it| it.partitions.values()));
+        let mut pairs = topic
+            .partitions
+            .values()
+            .zip(later.iter().flat_map(|it| it.partitions.values()));
         pairs.all(|(earlier, later)| earlier.replicas == later.replicas)
     })
 }

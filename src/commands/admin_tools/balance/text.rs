@@ -178,7 +178,9 @@ fn summary(
     brokers: &BTreeMap<i32, BrokerRow>,
     pace: Pace,
 ) -> Vec<String> {
-    let (mut copies, mut removals, mut elections) = (0, 0, 0);
+    let mut copies = 0;
+    let mut removals = 0;
+    let mut elections = 0;
     for change in plan {
         let partition = &layout.partitions[change.partition];
         copies += partition.receivers(&change.replicas).count();
@@ -232,8 +234,9 @@ pub(super) fn warnings(layout: &Layout, plan: &[Change]) -> Vec<String> {
 }
 
 fn transition(before: String, after: &str) -> String {
-    match before == after {
-        true => before,
-        false => format!("{before} -> {after}"),
+    if before == after {
+        before
+    } else {
+        format!("{before} -> {after}")
     }
 }

@@ -213,7 +213,8 @@ fn storage_follows_the_cleanup_of_the_topic() {
     assert_eq!(limited, 16_048_000_000_u64);
     let compacted = one_copy(|it| {
         let config = it.config("orders");
-        (config.is_compacted, config.retention_seconds) = (true, None);
+        config.is_compacted = true;
+        config.retention_seconds = None;
     });
     assert_eq!(compacted, 500_000);
     let compacted_and_deleted = one_copy(|it| it.config("orders").is_compacted = true);
@@ -230,7 +231,8 @@ fn only_the_local_part_of_a_tiered_topic_needs_disks() {
         let bytes = measured(&observe(change), flags)["storage_bytes"].clone();
         json!([bytes["all_copies"], bytes["store"]])
     };
-    let (week, hour) = (30_240_000_000_u64, 180_000_000_u64);
+    let week = 30_240_000_000_u64;
+    let hour = 180_000_000_u64;
     assert_eq!(
         storage("--local-retention 1h", |_| {}),
         json!([3 * hour, week])
@@ -298,7 +300,9 @@ fn idle_groups_and_leaving_replicas_are_not_counted() {
     let observation = observe(|story| {
         story.cluster.groups.get_mut("billing").unwrap().state = "Empty".to_owned();
         let moving = story.partition("orders", 0);
-        (moving.replicas, moving.adding, moving.removing) = (vec![1, 2, 3, 4], vec![4], vec![3]);
+        moving.replicas = vec![1, 2, 3, 4];
+        moving.adding = vec![4];
+        moving.removing = vec![3];
     });
     let inputs = &measured(&observation, "")["inputs"];
     assert_eq!(

@@ -93,7 +93,8 @@ impl Observation {
         let loads: Vec<Load> = selected.iter().map(load).collect();
         let scale = rate_scale(args, &loads)?;
         let topics = selected.iter().zip(loads).map(|(name, load)| {
-            let (topic, load) = (&self.later.topics[name], overridden(load, args, scale));
+            let topic = &self.later.topics[name];
+            let load = overridden(load, args, scale);
             plan_topic(args, name, topic, &traffic[name], load)
         });
         let mut topics: Vec<TopicPlan> = topics.collect();
@@ -104,7 +105,8 @@ impl Observation {
         let mut rate: Figure = topics.iter().map(|it| it.load.records_per_second).sum();
         let mut hidden = self.later.hidden_topics.keys();
         if hidden.any(|name| is_selected(args, name, is_internal_for_tools(name))) {
-            (needs, rate) = (Needs::total(&[needs, Needs::UNKNOWN]), rate.or_more());
+            needs = Needs::total(&[needs, Needs::UNKNOWN]);
+            rate = rate.or_more();
         }
         let (group, behind, arriving) = match (args.backlog, args.group_capacity) {
             (None, Some(_)) => self.largest_backlog(&topics),
@@ -215,7 +217,8 @@ impl Observation {
             notes.add(reason, &units::time(self.seconds));
         }
         for topic in topics {
-            let (name, rate) = (&topic.name, topic.load.records_per_second);
+            let name = &topic.name;
+            let rate = topic.load.records_per_second;
             let is_idle = is_idle(topic);
             if rate.complete().is_none() {
                 notes.add("the rate of some partitions is unknown", name);

@@ -27,9 +27,12 @@ pub fn run(args: &CapacityArgs) -> ExitCode {
     if let Err(why) = plan::check_local_retention(args) {
         return print_result(Err(why));
     }
-    let format = |plan: Plan| match args.json {
-        true => json::format(&plan),
-        false => text::format(&plan),
+    let format = |plan: Plan| {
+        if args.json {
+            json::format(&plan)
+        } else {
+            text::format(&plan)
+        }
     };
     match &args.bootstrap_server {
         None => print_result(Ok(format(Plan::from_flags(args)))),

@@ -41,7 +41,8 @@ impl Load {
     /// The needs if the logs have `one_copy` bytes, of which tiered logs keep `local` on the disks.
     /// Batches stay compressed on their whole way.
     pub(super) fn needs(&self, one_copy: Figure, local: Option<Figure>) -> Needs {
-        let (compressed, one_local_copy) = (self.compressed(), local.unwrap_or(one_copy));
+        let compressed = self.compressed();
+        let one_local_copy = local.unwrap_or(one_copy);
         Needs {
             raw: self.records_per_second * self.record_bytes,
             compressed,

@@ -93,10 +93,8 @@ fn storage(plan: &Plan) -> Vec<String> {
         let present = measurement.topics.iter().map(|it| it.present_bytes).sum();
         lines.push(size("one copy now", present));
         let fullest = measurement.fullest_disk.as_ref().map(|disk| {
-            let (share, total) = (
-                units::percent(disk.occupancy),
-                units::short_bytes(disk.total_bytes),
-            );
+            let share = units::percent(disk.occupancy);
+            let total = units::short_bytes(disk.total_bytes);
             format!(
                 "{share} of {total} (broker {}, {})",
                 disk.broker,
@@ -130,7 +128,8 @@ fn consumers(plan: &Plan) -> Vec<String> {
             .hot_partition
             .filter(|it| it.records_per_second > limit)
         {
-            let (name, rate) = (printable(&topic.name), plan::rate(hot.records_per_second));
+            let name = printable(&topic.name);
+            let rate = plan::rate(hot.records_per_second);
             lines.push(row(
                 "above one consumer",
                 &format!("{name}-{} gets {rate}", hot.index),
@@ -141,9 +140,12 @@ fn consumers(plan: &Plan) -> Vec<String> {
         lines.push(row("furthest behind", &printable(group)));
     }
     if let Some(backlog) = plan.backlog {
-        let format = |seconds: f64| match seconds < 60.0 {
-            true => format!("{} s", units::rounded(seconds)),
-            false => format!("{} s ({})", units::rounded(seconds), units::time(seconds)),
+        let format = |seconds: f64| {
+            if seconds < 60.0 {
+                format!("{} s", units::rounded(seconds))
+            } else {
+                format!("{} s ({})", units::rounded(seconds), units::time(seconds))
+            }
         };
         let drains = match backlog.drain_seconds() {
             Some(seconds) => format!("in {}", seconds.show(format)),
@@ -232,9 +234,11 @@ fn skewed(topics: &[TopicPlan]) -> Vec<String> {
     });
     let lines: Vec<String> = lines.collect();
     let is_measured = |it: &TopicPlan| it.load.records_per_second.complete().is_some();
-    match lines.is_empty() {
-        true if topics.iter().all(is_measured) => vec!["none found".to_owned()],
-        true => vec!["none among the partitions whose rates are known".to_owned()],
-        false => lines,
+    if !lines.is_empty() {
+        lines
+    } else if topics.iter().all(is_measured) {
+        vec!["none found".to_owned()]
+    } else {
+        vec!["none among the partitions whose rates are known".to_owned()]
     }
 }

@@ -15,7 +15,8 @@ pub(super) struct Changes {
 impl Changes {
     /// Returns an error if the options name no change or contradict each other.
     pub(super) fn check_options(options: &Options) -> Result<(), Failure> {
-        let (list, file) = (options.has("add-config"), options.has("add-config-file"));
+        let list = options.has("add-config");
+        let file = options.has("add-config-file");
         if list && file {
             return Err(Failure::invalid(
                 "Only one of --add-config or --add-config-file must be specified",

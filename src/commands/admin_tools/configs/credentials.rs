@@ -69,7 +69,8 @@ pub(super) async fn alter(admin: &mut Admin, user: &str, changes: &Changes) -> R
 }
 
 fn salt(mechanism: Mechanism, text: &str) -> Result<SaltedPassword, Failure> {
-    let (name, least) = (mechanism.name(), *ITERATIONS.start());
+    let name = mechanism.name();
+    let least = *ITERATIONS.start();
     let (iterations, password) = parse_credential(text).ok_or_else(|| {
         // Kafka's tool prints the name of the constant, and the text.
         let constant = name.replace('-', "_");

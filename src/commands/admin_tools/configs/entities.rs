@@ -207,9 +207,10 @@ fn parse_types(options: &Options) -> Result<Vec<EntityType>, Failure> {
     }
     let has_server = options.has(BOOTSTRAP_SERVER.name);
     if has_server == options.has(BOOTSTRAP_CONTROLLER.name) {
-        return Err(Failure::invalid(match has_server {
-            true => "Only one of --bootstrap-server or --bootstrap-controller can be specified",
-            false => "Either --bootstrap-server or --bootstrap-controller must be specified.",
+        return Err(Failure::invalid(if has_server {
+            "Only one of --bootstrap-server or --bootstrap-controller can be specified"
+        } else {
+            "Either --bootstrap-server or --bootstrap-controller must be specified."
         }));
     }
     let parse = |name: &&str| {

@@ -164,9 +164,10 @@ fn check_keys(entities: &Entities, changes: &Changes) -> Result<(), Failure> {
     let set: Vec<&str> = set.filter(is_unknown).collect();
     let removed = changes.removed.iter().map(String::as_str);
     let removed: Vec<&str> = removed.filter(is_unknown).collect();
-    let (what, kind) = match is_user {
-        true => ("quota and SCRAM credential", "users"),
-        false => ("quota", "clients"),
+    let (what, kind) = if is_user {
+        ("quota and SCRAM credential", "users")
+    } else {
+        ("quota", "clients")
     };
     // Kafka's tool prints the names with the classes of their collections.
     let unexpected = |action: &str, collection: &str, names: &[&str]| {

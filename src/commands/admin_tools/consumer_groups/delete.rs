@@ -29,7 +29,8 @@ pub(crate) fn print_deletions(
     results: Vec<(String, Result<(), Exception>)>,
     ending: &str,
 ) {
-    let (mut deleted, mut failed) = (Vec::new(), Vec::new());
+    let mut deleted = Vec::new();
+    let mut failed = Vec::new();
     for (id, result) in results {
         match result {
             Ok(()) => deleted.push(format!("'{id}'")),

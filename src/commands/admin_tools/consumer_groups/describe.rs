@@ -303,9 +303,10 @@ pub(crate) fn assignment_text(partitions: &[Partition]) -> String {
         let indexes: Vec<String> = indexes.collect();
         format!("{}:{}", partitions[0].0, indexes.join(","))
     });
-    match partitions.is_empty() {
-        true => MISSING.to_owned(),
-        false => topics.collect::<Vec<_>>().join(";"),
+    if partitions.is_empty() {
+        MISSING.to_owned()
+    } else {
+        topics.collect::<Vec<_>>().join(";")
     }
 }
 
@@ -346,7 +347,9 @@ fn print_state(group: &Group, coordinator: String, is_verbose: bool) -> Result<(
     let shown = columns
         .into_iter()
         .filter(|(name, _, _)| is_verbose || !name.ends_with("EPOCH"));
-    let (mut header, mut widths, mut row) = (Vec::new(), Vec::new(), Vec::new());
+    let mut header = Vec::new();
+    let mut widths = Vec::new();
+    let mut row = Vec::new();
     for (name, width, cell) in shown {
         header.push(name.to_owned());
         widths.push(width);

@@ -16,7 +16,8 @@ const ID_WIDTH_MIN: usize = 15;
 const ID_SPACE: usize = 10;
 
 pub(super) async fn list(admin: &mut Admin, options: &Options) -> Result<(), Failure> {
-    let (has_type, has_state) = (options.has("type"), options.has("state"));
+    let has_type = options.has("type");
+    let has_state = options.has("state");
     if !has_type && !has_state && !json_output::is_wanted() {
         for id in group_ids(admin).await? {
             print_single_line(id);
@@ -25,9 +26,10 @@ pub(super) async fn list(admin: &mut Admin, options: &Options) -> Result<(), Fai
     }
     let types = parse_filter(options.value("type"), "types", &GROUP_TYPES)?;
     let states = parse_filter(options.value("state"), "state", &STATES)?;
-    let types = match has_type || has_state {
-        true => types,
-        false => GROUP_TYPES.to_vec(),
+    let types = if has_type || has_state {
+        types
+    } else {
+        GROUP_TYPES.to_vec()
     };
     let groups = list_groups(admin, &states, &types).await;
     let groups = groups.map_err(|error| error.wrap(EXECUTION_EXCEPTION))?;
@@ -117,9 +119,10 @@ pub(super) async fn selected_groups(
     admin: &mut Admin,
     options: &Options,
 ) -> Result<Vec<String>, Exception> {
-    let mut ids: Vec<String> = match options.has("all-groups") {
-        true => group_ids(admin).await?,
-        false => options.values("group").map(str::to_owned).collect(),
+    let mut ids: Vec<String> = if options.has("all-groups") {
+        group_ids(admin).await?
+    } else {
+        options.values("group").map(str::to_owned).collect()
     };
     ids.sort();
     ids.dedup();

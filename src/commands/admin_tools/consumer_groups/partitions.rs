@@ -21,9 +21,10 @@ impl<'a> Selection<'a> {
     pub(crate) fn parse(values: impl Iterator<Item = &'a str>) -> Result<Self, Failure> {
         let mut selection = Self::default();
         for value in values {
-            match value.contains(':') {
-                true => selection.partitions.extend(parse_partitions(value)?),
-                false => selection.whole_topics.push(value),
+            if value.contains(':') {
+                selection.partitions.extend(parse_partitions(value)?)
+            } else {
+                selection.whole_topics.push(value)
             }
         }
         selection.whole_topics.sort_unstable();

@@ -206,7 +206,8 @@ impl Plan {
         let mut latest = BTreeMap::new();
         for row in rows {
             if let Some(earlier) = latest.insert((&row.group, &row.partition), row.line) {
-                let (line, (topic, index)) = (row.line, &row.partition);
+                let line = row.line;
+                let (topic, index) = &row.partition;
                 let why = format!("line {line} has the same group and {topic}-{index}");
                 self.warn_of_unused(&[earlier], &why);
             }
@@ -214,7 +215,9 @@ impl Plan {
     }
 
     fn warn_of_unused(&self, lines: &[usize], why: &str) {
-        let (file, ending, lines) = (&self.file, plural(lines.len()), join(lines, ", "));
+        let file = &self.file;
+        let ending = plural(lines.len());
+        let lines = join(lines, ", ");
         warn!("{file}, line{ending} {lines}: not used, because {why}");
         json_output::note_failure();
     }
@@ -225,7 +228,9 @@ fn parse(text: &str, single_group: Option<&str>) -> Result<Vec<PlannedOffset>, M
         return printed::read_json(text);
     }
     csv::parse(text, |rows| {
-        let (mut planned, mut header, mut aligned) = (Vec::new(), None, None);
+        let mut planned = Vec::new();
+        let mut header = None;
+        let mut aligned = None;
         let mut titles = Vec::new();
         for mut row in rows.into_iter().filter(|it| !printed::is_remark(&it.cells)) {
             let line = row.line;
@@ -236,7 +241,10 @@ fn parse(text: &str, single_group: Option<&str>) -> Result<Vec<PlannedOffset>, M
             }
             // Joined files have several headers.
             match Columns::of_header(&row.cells) {
-                Some(columns) => (header, titles) = (Some(columns.map_err(mistake)?), row.cells),
+                Some(columns) => {
+                    header = Some(columns.map_err(mistake)?);
+                    titles = row.cells;
+                }
                 None => {
                     let parsed = parse_row(&row, header, &titles, single_group);
                     planned.extend(parsed.map_err(mistake)?);
@@ -389,9 +397,10 @@ pub(super) fn number<N: std::str::FromStr>(name: &str, cell: &str) -> Result<N, 
 fn quote(value: &str) -> String {
     let is_plain =
         value.chars().count() <= UNQUOTED_LEN_MAX && value.chars().all(|char| char >= UNQUOTED_MIN);
-    match is_plain {
-        true => value.to_owned(),
-        false => format!("\"{}\"", value.replace('"', "\"\"")),
+    if is_plain {
+        value.to_owned()
+    } else {
+        format!("\"{}\"", value.replace('"', "\"\""))
     }
 }
 

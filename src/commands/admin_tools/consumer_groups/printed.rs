@@ -28,7 +28,9 @@ pub(super) fn is_json(text: &str) -> bool {
 /// Reads one or more documents of `--describe` or of `--reset-offsets`.
 pub(super) fn read_json(text: &str) -> Result<Vec<PlannedOffset>, Mistake> {
     let mut documents = serde_json::Deserializer::from_str(text).into_iter::<Value>();
-    let (mut planned, mut start, mut counted) = (Vec::new(), 0, (0, 1));
+    let mut planned = Vec::new();
+    let mut start = 0;
+    let mut counted = (0, 1);
     while let Some(document) = documents.next() {
         let document = document.map_err(|why| Mistake {
             line: why.line(),

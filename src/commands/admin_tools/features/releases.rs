@@ -44,7 +44,8 @@ pub fn print_dependencies(
     print_line(match feature.dependency(level) {
         None => format!("{name}={level} has no dependencies."),
         Some((needed, version)) => {
-            let (needed_level, release) = (version.0, version.name().unwrap_or_default());
+            let needed_level = version.0;
+            let release = version.name().unwrap_or_default();
             format!("{name}={level} requires:\n    {needed}={needed_level} ({release})")
         }
     });

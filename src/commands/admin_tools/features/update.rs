@@ -50,9 +50,10 @@ pub(super) async fn run(call: &Call, properties: &ClientProperties) -> Result<()
         Err(ClientFailure::Options(error)) => return Err(error),
     };
     let verb = call.command.name;
-    let (done, refused) = match call.has(DRY_RUN.long) {
-        true => ("can be", "Can not"),
-        false => ("was", "Could not"),
+    let (done, refused) = if call.has(DRY_RUN.long) {
+        ("can be", "Can not")
+    } else {
+        ("was", "Could not")
     };
     let mut failures = 0;
     for ((name, level), result) in levels.iter().zip(outcomes) {
@@ -87,9 +88,10 @@ async fn send(
         _ if call.has(UNSAFE.long) => Update::UnsafeDowngrade,
         _ => Update::SafeDowngrade,
     };
-    let mode = match call.has(DRY_RUN.long) {
-        true => Mode::Validate,
-        false => Mode::Execute,
+    let mode = if call.has(DRY_RUN.long) {
+        Mode::Validate
+    } else {
+        Mode::Execute
     };
     let mut admin = admin::connect(call, properties).await?;
     let response = admin.update_features(levels, update, mode).await;
@@ -123,9 +125,10 @@ fn wanted_levels(call: &Call) -> Result<Levels<'_>, String> {
             return Err(format!("Feature {name} was specified more than once."));
         }
     }
-    match levels.is_empty() {
-        true => Err(format!("You must specify at least one feature to {verb}")),
-        false => Ok(levels),
+    if levels.is_empty() {
+        Err(format!("You must specify at least one feature to {verb}"))
+    } else {
+        Ok(levels)
     }
 }
 

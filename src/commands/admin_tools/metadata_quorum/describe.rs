@@ -39,9 +39,10 @@ pub(super) async fn run(call: &Call, properties: &ClientProperties) -> Result<()
     if call.has(STATUS.long) || json_output::is_wanted() {
         let cluster = admin.describe_cluster(false).await.map_err(request_error)?;
         let quorum = admin.describe_quorum().await.map_err(request_error)?;
-        match json_output::is_wanted() {
-            true => json_output::print(&to_json(&quorum, &cluster.id)),
-            false => _ = print_line(status(&quorum, &cluster.id)),
+        if json_output::is_wanted() {
+            json_output::print(&to_json(&quorum, &cluster.id))
+        } else {
+            _ = print_line(status(&quorum, &cluster.id));
         }
         return Ok(());
     }

@@ -89,9 +89,10 @@ pub(super) async fn remove(call: &Call, properties: &ClientProperties) -> Result
         removed.map_err(|error| {
             let is_no_voter =
                 error.is(ErrorCode::UnsupportedVersion) || error.is(ErrorCode::VoterNotFound);
-            match is_no_voter && call.has(UNREGISTER.long) {
-                true => still_registered("remove KRaft voter", id, &error),
-                false => request_error(error),
+            if is_no_voter && call.has(UNREGISTER.long) {
+                still_registered("remove KRaft voter", id, &error)
+            } else {
+                request_error(error)
             }
         })?;
         done = "Removed";
@@ -100,9 +101,10 @@ pub(super) async fn remove(call: &Call, properties: &ClientProperties) -> Result
     print_line(format_args!(
         "{done}  KRaft controller {id} with directory id {directory}"
     ));
-    match call.has(UNREGISTER.long) {
-        true => unregister(call, properties, id).await,
-        false => Ok(()),
+    if call.has(UNREGISTER.long) {
+        unregister(call, properties, id).await
+    } else {
+        Ok(())
     }
 }
 

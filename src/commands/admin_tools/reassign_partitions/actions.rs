@@ -151,9 +151,10 @@ pub(super) async fn verify(
     }
     print_line(join(lines, "\n"));
     let is_done = ongoing.is_empty() && places.values().all(|place| place.future.is_none());
-    match is_done && !settings.preserves_throttles {
-        true => clear_throttles(admin, plan).await,
-        false => Ok(()),
+    if is_done && !settings.preserves_throttles {
+        clear_throttles(admin, plan).await
+    } else {
+        Ok(())
     }
 }
 
@@ -188,9 +189,10 @@ pub(super) async fn cancel(
         print_text("None of the specified partition moves are active.");
     }
     directories::start_moves(admin, back, settings.timeout).await?;
-    match settings.preserves_throttles {
-        true => Ok(()),
-        false => clear_throttles(admin, plan).await,
+    if settings.preserves_throttles {
+        Ok(())
+    } else {
+        clear_throttles(admin, plan).await
     }
 }
 
@@ -230,9 +232,10 @@ pub(super) async fn list(admin: &mut Admin) -> Result<(), Exception> {
         json_output::print_list("reassignments", listed);
         return Ok(());
     }
-    print_line(match ongoing.is_empty() {
-        true => "No partition reassignments found.",
-        false => "Current partition reassignments:",
+    print_line(if ongoing.is_empty() {
+        "No partition reassignments found."
+    } else {
+        "Current partition reassignments:"
     });
     for (partition, reassignment) in &ongoing {
         let lists = [

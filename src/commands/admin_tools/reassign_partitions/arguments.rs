@@ -151,9 +151,10 @@ pub(super) fn action(options: &Options) -> Result<Action, ExitCode> {
     };
     let has_server = options.has(BOOTSTRAP_SERVER.name);
     if has_server == options.has(BOOTSTRAP_CONTROLLER.name) {
-        return Err(options.reject(match has_server {
-            true => "Please don't specify both --bootstrap-server and --bootstrap-controller",
-            false => "Please specify either --bootstrap-server or --bootstrap-controller",
+        return Err(options.reject(if has_server {
+            "Please don't specify both --bootstrap-server and --bootstrap-controller"
+        } else {
+            "Please specify either --bootstrap-server or --bootstrap-controller"
         }));
     }
     options.require(rule.required)?;

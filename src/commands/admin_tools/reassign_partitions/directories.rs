@@ -84,9 +84,10 @@ pub(super) async fn find(
                     continue;
                 };
                 let path = Some(directory.path.clone());
-                match log.is_future {
-                    true => place.future = path,
-                    false => place.current = path,
+                if log.is_future {
+                    place.future = path;
+                } else {
+                    place.current = path;
                 }
             }
         }

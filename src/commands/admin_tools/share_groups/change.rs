@@ -22,9 +22,10 @@ use barnabas_tool_support::output::print_line;
 /// DeleteGroups deletes groups of any type, so the list of share groups is checked first.
 pub(super) async fn delete_groups(admin: &mut Admin, options: &Options) -> Result<(), Failure> {
     let states = list_groups(admin).await?;
-    let ids: BTreeSet<&str> = match options.has("all-groups") {
-        true => states.keys().map(String::as_str).collect(),
-        false => options.values("group").collect(),
+    let ids: BTreeSet<&str> = if options.has("all-groups") {
+        states.keys().map(String::as_str).collect()
+    } else {
+        options.values("group").collect()
     };
     let refusal = |code: ErrorCode, words: String| Exception::check(code.code(), Some(&words));
     let mut results = Vec::new();
@@ -117,9 +118,10 @@ pub(super) async fn reset_offsets(
     if options.has("all-topics") || matches!(scenario, Scenario::Current) {
         stored = all_known(admin.share_offsets(id).await?)?;
     }
-    let partitions = match options.has("topic") {
-        true => selected_partitions(admin, options, "topic").await?,
-        false => stored.keys().cloned().collect(),
+    let partitions = if options.has("topic") {
+        selected_partitions(admin, options, "topic").await?
+    } else {
+        stored.keys().cloned().collect()
     };
     check_existence(admin, &partitions).await?;
     let is_unknown = |at: &&Partition| stored.get(*at).is_some_and(|it| it.start.is_none());

@@ -31,18 +31,22 @@ pub(super) async fn list_groups(admin: &mut Admin) -> Result<BTreeMap<String, St
 pub(super) async fn list(admin: &mut Admin, options: &Options) -> Result<(), Failure> {
     let states = parse_filter(options.value("state"), "state", &STATES)?;
     let groups = groups_of_type(admin, TYPE, &states).await;
-    let groups = groups.map_err(|error| match options.has("state") {
-        true => request_error(error),
-        false => error,
+    let groups = groups.map_err(|error| {
+        if options.has("state") {
+            request_error(error)
+        } else {
+            error
+        }
     })?;
     print_groups_of_type(groups, options);
     Ok(())
 }
 
 pub(super) async fn describe(admin: &mut Admin, options: &Options) -> Result<(), Failure> {
-    let ids: BTreeSet<String> = match options.has("all-groups") {
-        true => list_groups(admin).await?.into_keys().collect(),
-        false => options.values("group").map(str::to_owned).collect(),
+    let ids: BTreeSet<String> = if options.has("all-groups") {
+        list_groups(admin).await?.into_keys().collect()
+    } else {
+        options.values("group").map(str::to_owned).collect()
     };
     let mut groups = BTreeMap::new();
     for id in &ids {
@@ -192,9 +196,10 @@ fn print_members(group: &Group, is_verbose: bool) {
             member.client_id.clone(),
             assigned.len().to_string(),
             cell(member.epoch),
-            match assigned.is_empty() {
-                true => String::new(),
-                false => assignment_text(assigned),
+            if assigned.is_empty() {
+                String::new()
+            } else {
+                assignment_text(assigned)
             },
         ]
     });

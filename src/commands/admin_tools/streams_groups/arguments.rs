@@ -48,11 +48,12 @@ pub(super) fn check(options: &Options) -> Result<(), ExitCode> {
 }
 
 fn require_groups(options: &Options, action: &str) -> Checked {
-    match options.has("group") || options.has("all-groups") {
-        true => Ok(()),
-        false => Err(format!(
+    if options.has("group") || options.has("all-groups") {
+        Ok(())
+    } else {
+        Err(format!(
             "Option [{action}] takes one of these options: [all-groups], [group]"
-        )),
+        ))
     }
 }
 
@@ -77,9 +78,10 @@ fn check_describe(options: &Options) -> Checked {
 fn check_delete(options: &Options) -> Checked {
     require_groups(options, "delete")?;
     let why = "Kafka Streams does not support topic-specific offset deletion from a streams group.";
-    match has_topics(options) {
-        true => Err(why.to_owned()),
-        false => Ok(()),
+    if has_topics(options) {
+        Err(why.to_owned())
+    } else {
+        Ok(())
     }
 }
 
@@ -109,7 +111,8 @@ fn check_reset(options: &Options) -> Checked {
 
 /// Checks the options that add something to a reset or a deletion.
 fn check_additions(options: &Options) -> Result<(), &'static str> {
-    let (resets, executes) = (options.has("reset-offsets"), options.has("execute"));
+    let resets = options.has("reset-offsets");
+    let executes = options.has("execute");
     let deletes_all = options.has("delete-all-internal-topics");
     if deletes_all && !resets && !options.has("delete") {
         Err(

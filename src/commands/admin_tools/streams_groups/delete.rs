@@ -19,7 +19,8 @@ use barnabas_tool_support::output::{print_line, print_single_line};
 /// DeleteGroups deletes groups of any type, so the list of streams groups is checked first.
 pub(super) async fn delete_groups(admin: &mut Admin, options: &Options) -> Result<(), Failure> {
     let listed = all_groups(admin).await?;
-    let (mut results, mut cleaned) = (Vec::new(), Vec::new());
+    let mut results = Vec::new();
+    let mut cleaned = Vec::new();
     for id in selected_groups(admin, options).await? {
         let deleted = delete_group(admin, &id, &listed, options).await;
         if let Some(topics) = deleted.as_ref().ok().filter(|it| !it.is_empty()) {
@@ -69,9 +70,10 @@ async fn delete_group(
         let why = format!("Streams group '{id}' is not EMPTY.");
         return Err(exception(Refusal::new(ErrorCode::NonEmptyGroup, why)));
     }
-    let topics = match options.has("delete-all-internal-topics") {
-        true => own_topics(&admin.describe_streams_group(id, false).await?),
-        false => Vec::new(),
+    let topics = if options.has("delete-all-internal-topics") {
+        own_topics(&admin.describe_streams_group(id, false).await?)
+    } else {
+        Vec::new()
     };
     admin.delete_group(id).await?;
     Ok(topics)
@@ -121,9 +123,10 @@ pub(super) async fn delete_topics_after_reset(
         return;
     }
     if let Err(error) = all_succeeded(admin.delete_topics(&topics).await) {
-        let why = match error.is(ErrorCode::UnknownTopicOrPartition) {
-            true => "because the topics do not exist.".to_owned(),
-            false => format!("due to {}", request_error(error).message()),
+        let why = if error.is(ErrorCode::UnknownTopicOrPartition) {
+            "because the topics do not exist.".to_owned()
+        } else {
+            format!("due to {}", request_error(error).message())
         };
         print_failure(format_args!(
             "Deleting internal topics for group '{id}' failed {why}"
@@ -134,14 +137,16 @@ pub(super) async fn delete_topics_after_reset(
 /// The internal topics that have the names of this application. A member may declare any topic as
 /// internal, so the others are only reported.
 fn own_topics(streams: &StreamsGroup) -> Vec<String> {
-    let (id, mut own) = (&streams.group.id, Vec::new());
+    let id = &streams.group.id;
+    let mut own = Vec::new();
     for topic in streams.internal_topics() {
-        match is_named_as_internal(topic, id) {
-            true => own.push(topic.to_owned()),
-            false => print_failure(format_args!(
+        if is_named_as_internal(topic, id) {
+            own.push(topic.to_owned())
+        } else {
+            print_failure(format_args!(
                 "The internal topic '{topic}' is not inferred as internal and thus will not be \
                  deleted with the group '{id}'."
-            )),
+            ))
         }
     }
     own

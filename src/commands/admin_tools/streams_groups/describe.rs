@@ -25,8 +25,10 @@ use barnabas_tool_support::output::Width::{self, Fit, Fixed};
 use barnabas_tool_support::output::{print_line, print_table};
 
 pub(super) async fn describe(admin: &mut Admin, options: &Options) -> Result<ExitCode, Failure> {
-    let (is_verbose, has_topology) = (options.has("verbose"), options.has("topology"));
-    let (mut described, mut exit_code) = (Vec::new(), ExitCode::SUCCESS);
+    let is_verbose = options.has("verbose");
+    let has_topology = options.has("topology");
+    let mut described = Vec::new();
+    let mut exit_code = ExitCode::SUCCESS;
     for id in selected_groups(admin, options).await? {
         let streams = admin.describe_streams_group(&id, has_topology).await;
         let streams = &streams.map_err(request_error)?;

@@ -143,13 +143,12 @@ async fn execute(options: &Options) -> Result<ExitCode, Failure> {
     if options.has("describe") {
         return describe::describe(admin, options).await;
     } else if options.has("list") {
-        let groups = match options.has("state") {
-            true => {
-                let states = parse_filter(options.value("state"), "state", &STATES)?;
-                let groups = groups_of_type(admin, TYPE, &states).await;
-                groups.map_err(request_error)?
-            }
-            false => all_groups(admin).await?,
+        let groups = if options.has("state") {
+            let states = parse_filter(options.value("state"), "state", &STATES)?;
+            let groups = groups_of_type(admin, TYPE, &states).await;
+            groups.map_err(request_error)?
+        } else {
+            all_groups(admin).await?
         };
         print_groups_of_type(groups, options);
     } else if options.has("delete") {

@@ -18,15 +18,14 @@ use barnabas_tool_support::options::Options;
 
 pub(super) async fn delete(admin: &mut Admin, options: &Options) -> Result<(), Failure> {
     let id = options.value("group").unwrap_or_default();
-    let selection = match options.has("all-input-topics") {
-        true => {
-            let streams = describe(admin, id).await.map_err(|error| nested(&error))?;
-            Selection {
-                partitions: source_partitions(&streams, &committed(admin, id).await?),
-                whole_topics: Vec::new(),
-            }
+    let selection = if options.has("all-input-topics") {
+        let streams = describe(admin, id).await.map_err(|error| nested(&error))?;
+        Selection {
+            partitions: source_partitions(&streams, &committed(admin, id).await?),
+            whole_topics: Vec::new(),
         }
-        false => Selection::parse(options.values("input-topic"))?,
+    } else {
+        Selection::parse(options.values("input-topic"))?
     };
     delete_selected(admin, id, selection).await
 }

@@ -20,9 +20,10 @@ pub(super) fn format(monitor: &Monitor, has_internal_topics: bool) -> String {
 fn cluster(monitor: &Monitor, sample: &Sample, has_internal_topics: bool) -> Value {
     let [records, bytes] = monitor.totals(sample, has_internal_topics);
     let problems = problems::find(sample);
-    let is_in_sync = match problems.is_empty() {
-        true => (!sample.may_lack_topics()).then_some(true),
-        false => Some(false),
+    let is_in_sync = if problems.is_empty() {
+        (!sample.may_lack_topics()).then_some(true)
+    } else {
+        Some(false)
     };
     let topics = sample.topics.iter();
     let topics = topics.filter(|(_, it)| has_internal_topics || !it.is_internal);

@@ -125,8 +125,9 @@ async fn show(args: &TopArgs) -> Result<ExitCode, String> {
     monitor.update(Ok(sampler.sample().await?));
     clock::sleep(args.interval).await;
     monitor.update(Ok(sampler.sample().await?));
-    Ok(print_result(Ok(match args.json {
-        true => json::format(&monitor, args.internal),
-        false => snapshot::format(&monitor, selection, args.rows),
+    Ok(print_result(Ok(if args.json {
+        json::format(&monitor, args.internal)
+    } else {
+        snapshot::format(&monitor, selection, args.rows)
     })))
 }

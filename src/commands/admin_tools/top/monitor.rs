@@ -51,9 +51,10 @@ impl Monitor {
         ];
         let mut hidden = sample.hidden_topics.keys();
         let is_partial = hidden.any(|name| has_internal_topics || !is_internal_for_tools(name));
-        match is_partial || sample.is_restricted {
-            true => sums.map(Figure::or_more),
-            false => sums,
+        if is_partial || sample.is_restricted {
+            sums.map(Figure::or_more)
+        } else {
+            sums
         }
     }
 

@@ -97,9 +97,10 @@ fn keys(controls: Controls, columns: usize) -> String {
         Sort::Size => "s sort: size",
         Sort::Name => "s sort: name",
     };
-    let internal = match controls.selection.has_internal_topics {
-        true => "i hide internal",
-        false => "i show internal",
+    let internal = if controls.selection.has_internal_topics {
+        "i hide internal"
+    } else {
+        "i show internal"
     };
     let keys: &[&str] = match controls.table {
         None => &["q quit", "1-4 one table", sort, internal],
@@ -152,9 +153,10 @@ fn table_lines(table: &Table, first: usize, height: usize, columns: usize) -> Ve
         table.rows.iter().map(|it| it.name.as_str()),
         layout.name_width,
     );
-    let title = match width(&title) <= layout.name_width {
-        true => &title,
-        false => head(table.title, layout.name_width),
+    let title = if width(&title) <= layout.name_width {
+        &title
+    } else {
+        head(table.title, layout.name_width)
     };
     let heading = layout.line(title, |at, width| head(table.columns[at].heading, width));
     let mut lines = vec![Line::new(heading, Tone::Heading)];
@@ -225,10 +227,11 @@ impl Layout {
         let mut line = pad(name, self.name_width, Align::Left);
         for (at, column, width) in &self.columns {
             let text = cell(*at, *width);
-            let text = match text.contains(' ') {
-                true => without_end(text, *width),
+            let text = if text.contains(' ') {
+                without_end(text, *width)
+            } else {
                 // The name of a partition ends with its index.
-                false => without_middle(text, *width),
+                without_middle(text, *width)
             };
             line = format!("{line}{GAP}{}", pad(&text, *width, column.align));
         }

@@ -60,7 +60,8 @@ pub(super) fn short_forms<'a>(
         .collect();
     for same in collisions(&names, &forms) {
         // The names are sorted, so the first and the last differ earliest.
-        let (first, last) = (same[0], same[same.len() - 1]);
+        let first = same[0];
+        let last = same[same.len() - 1];
         let common = first.chars().zip(last.chars()).take_while(|(a, b)| a == b);
         let common: usize = common.map(|(c, _)| c.len_utf8()).sum();
         for name in same {

@@ -197,21 +197,23 @@ fn summary(monitor: &Monitor, sample: &Sample, selection: Selection) -> Vec<Stri
 
 fn status(sample: &Sample, problems: &[Problem]) -> Line {
     let Some(gravest) = problems.first() else {
-        let unknown = match sample.topics.is_empty() {
-            _ if !sample.may_lack_topics() => {
-                return Line::new("All replicas are in sync.", Tone::Good);
-            }
-            true => "Whether replicas are in sync is unknown: no topic is visible.",
-            false => "The visible topics are in sync; the state of others is unknown.",
+        if !sample.may_lack_topics() {
+            return Line::new("All replicas are in sync.", Tone::Good);
+        }
+        let unknown = if sample.topics.is_empty() {
+            "Whether replicas are in sync is unknown: no topic is visible."
+        } else {
+            "The visible topics are in sync; the state of others is unknown."
         };
         return Line::new(unknown, Tone::Warning);
     };
     let mut last_noun = "";
     let counts = problems.chunk_by(|a, b| a.kind == b.kind).map(|same| {
         let noun = same[0].partition.map_or("broker", |_| "partition");
-        let count = match std::mem::replace(&mut last_noun, noun) == noun {
-            true => units::number(same.len() as f64),
-            false => units::counted(same.len(), noun),
+        let count = if std::mem::replace(&mut last_noun, noun) == noun {
+            units::number(same.len() as f64)
+        } else {
+            units::counted(same.len(), noun)
         };
         format!("{count} {}", same[0].kind.name())
     });
@@ -246,9 +248,10 @@ impl Figures {
 
     /// Rows are collected by name, and the sort is stable.
     fn order(self, other: Self, sort: Sort) -> Ordering {
-        match sort == Sort::Name {
-            true => Ordering::Equal,
-            false => self.leading(sort).descending(other.leading(sort)),
+        if sort == Sort::Name {
+            Ordering::Equal
+        } else {
+            self.leading(sort).descending(other.leading(sort))
         }
     }
 
@@ -322,7 +325,8 @@ fn topic_table(monitor: &Monitor, topics: &[(&String, &Topic)], sort: Sort) -> T
         let mut cells = vec![topic.partitions.len().to_string()];
         cells.extend(figures.cells());
         cells.push(hot.unwrap_or_default());
-        let (name, tone) = (printable(name), Tone::Plain);
+        let name = printable(name);
+        let tone = Tone::Plain;
         (figures, Row { name, cells, tone })
     });
     let mut rows: Vec<(Figures, Row)> = rows.collect();
@@ -366,9 +370,10 @@ fn group_table(monitor: &Monitor, sample: &Sample, sort: Sort) -> Table {
         title: "GROUPS",
         columns: GROUP_COLUMNS,
         rows: rows.collect(),
-        when_empty: match sample.lacks_groups {
-            true => "unknown, since a coordinator does not respond",
-            false => "no groups, or no permission Describe on any",
+        when_empty: if sample.lacks_groups {
+            "unknown, since a coordinator does not respond"
+        } else {
+            "no groups, or no permission Describe on any"
         },
     }
 }
@@ -413,9 +418,10 @@ fn problem_table(sample: &Sample, problems: Vec<Problem>) -> Table {
         title: "OUT OF SYNC",
         columns: PROBLEM_COLUMNS,
         rows: rows.collect(),
-        when_empty: match sample.may_lack_topics() {
-            true => "nothing that is visible",
-            false => "nothing",
+        when_empty: if sample.may_lack_topics() {
+            "nothing that is visible"
+        } else {
+            "nothing"
         },
     }
 }
@@ -423,7 +429,8 @@ fn problem_table(sample: &Sample, problems: Vec<Problem>) -> Table {
 impl Table {
     /// The title with the number of rows, and with those that are shown unless all are.
     pub(super) fn heading(&self, first: usize, shown: usize) -> String {
-        let (title, total) = (self.title, self.rows.len());
+        let title = self.title;
+        let total = self.rows.len();
         match first {
             _ if shown == total => title.to_owned(),
             0 => format!("{title} {shown}/{total}"),

@@ -202,9 +202,12 @@ fn each_partition_that_is_out_of_sync_is_listed_with_its_gravest_problem() {
         story.partition("orders", 2).leader = None;
         story.partition("__consumer_offsets", 0).isr = vec![1, 2];
         let moving = story.partition("orders", 3);
-        (moving.replicas, moving.adding, moving.removing) = (vec![1, 2, 3, 4], vec![4], vec![3]);
+        moving.replicas = vec![1, 2, 3, 4];
+        moving.adding = vec![4];
+        moving.removing = vec![3];
         let single = story.partition("orders", 1);
-        (single.replicas, single.isr) = (vec![2], vec![2]);
+        single.replicas = vec![2];
+        single.isr = vec![2];
     });
     let lines = printed(&monitor);
     let status =

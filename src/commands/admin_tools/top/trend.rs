@@ -57,7 +57,8 @@ impl LagHistory {
                 .map(|(at, lag)| term(at.duration_since(*first).as_secs_f64(), *lag))
                 .sum::<f64>()
         };
-        let (mean_x, mean_y) = (sum(&|x, _| x) / count, sum(&|_, y| y) / count);
+        let mean_x = sum(&|x, _| x) / count;
+        let mean_y = sum(&|_, y| y) / count;
         let spread = sum(&|x, _| (x - mean_x).powi(2));
         let slope = sum(&|x, y| (x - mean_x) * (y - mean_y)) / spread;
         let residuals = sum(&|x, y| (y - mean_y - slope * (x - mean_x)).powi(2));
@@ -83,7 +84,8 @@ mod tests {
 
     /// The trend after a sample every two seconds, up to `end`.
     fn trend_at(end: u32, lag_at: impl Fn(u32) -> u32) -> Trend {
-        let (mut history, start) = (LagHistory::default(), clock::now());
+        let mut history = LagHistory::default();
+        let start = clock::now();
         for second in (0..=end).step_by(2) {
             let now = start + Duration::from_secs(second.into());
             history.add(now, Some(lag_at(second).into()), 1);
@@ -121,7 +123,8 @@ mod tests {
 
     #[test]
     fn the_lag_of_a_further_partition_is_no_growth() {
-        let (mut history, start) = (LagHistory::default(), clock::now());
+        let mut history = LagHistory::default();
+        let start = clock::now();
         history.add(start, Some(1.0), 1);
         history.add(start + Duration::from_secs(2), Some(9000.0), 2);
         assert_eq!(history.trend(), Trend::Unknown);

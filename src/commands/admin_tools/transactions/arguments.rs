@@ -137,10 +137,11 @@ pub(super) async fn connect(call: &Call, action: &str) -> Result<Admin, String> 
         .map_err(failed("load admin client properties"))?;
     let servers = call.value("--bootstrap-server").unwrap_or_default();
     let connected = properties.connect(servers, "adminclient-1").await;
-    connected
-        .map(Admin::new)
-        .map_err(|error| match error.is_of_request() {
-            true => failed(action)(error),
-            false => error.to_string(),
-        })
+    connected.map(Admin::new).map_err(|error| {
+        if error.is_of_request() {
+            failed(action)(error)
+        } else {
+            error.to_string()
+        }
+    })
 }

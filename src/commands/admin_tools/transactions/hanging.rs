@@ -23,7 +23,8 @@ const MINUTE_MS: i64 = 60_000;
 const PARTITIONS_MAX: usize = 500;
 
 pub(super) async fn find(call: &Call) -> Result<(), String> {
-    let (topic, replica) = (call.value("--topic"), call.number("--broker-id"));
+    let topic = call.value("--topic");
+    let replica = call.number("--broker-id");
     let (mut admin, partitions) = match (topic, call.number("--partition")) {
         (None, _) if replica.is_none() => {
             return Err(

@@ -88,7 +88,8 @@ impl IntoResponse for ApiError {
     fn into_response(self) -> Response {
         static LIMIT: LazyLock<LogLimit> = LazyLock::new(LogLimit::default);
         if let Some(line) = LIMIT.admit() {
-            let (status, cause) = (self.status.as_u16(), self.body["message"].as_str());
+            let status = self.status.as_u16();
+            let cause = self.body["message"].as_str();
             let omitted = line.omitted;
             warn!(status, cause, omitted, "a call of the control API fails");
         }

@@ -81,9 +81,10 @@ async fn add(
         },
     };
     let added = cluster.requests.faults.add(rule).map_err(|error| {
-        match matches!(error, RuleError::TooMany(_)) {
-            true => ApiError::conflict("too_many_faults", error),
-            false => ApiError::invalid(error),
+        if matches!(error, RuleError::TooMany(_)) {
+            ApiError::conflict("too_many_faults", error)
+        } else {
+            ApiError::invalid(error)
         }
     })?;
     let fault = describe(added);
@@ -134,7 +135,8 @@ fn describe_all(faults: Vec<FaultStatus>) -> Json<Faults> {
 }
 
 fn describe(status: FaultStatus) -> Fault {
-    let (rule, effects) = (&status.rule, status.rule.effects);
+    let rule = &status.rule;
+    let effects = status.rule.effects;
     Fault {
         id: status.id,
         rule: RuleBody {

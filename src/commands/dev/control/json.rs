@@ -105,7 +105,9 @@ fn parse<T: DeserializeOwned>(body: &[u8]) -> Result<T, ApiError> {
 
 /// The most brackets that are open at once, outside of strings.
 fn depth(json: &[u8]) -> usize {
-    let (mut open, mut most, mut in_string) = (0_usize, 0, false);
+    let mut open = 0_usize;
+    let mut most = 0;
+    let mut in_string = false;
     let mut bytes = json.iter();
     while let Some(byte) = bytes.next() {
         match (in_string, byte) {

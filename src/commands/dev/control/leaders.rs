@@ -94,11 +94,14 @@ async fn move_leader(
 
 impl Move {
     fn into_subject(self) -> Result<Subject, ApiError> {
-        let key = |key: String| match (1..=STRING_BYTES_MAX).contains(&key.len()) {
-            true => Ok(key),
-            false => Err(ApiError::invalid(format_args!(
-                "an id has 1 to {STRING_BYTES_MAX} bytes"
-            ))),
+        let key = |key: String| {
+            if (1..=STRING_BYTES_MAX).contains(&key.len()) {
+                Ok(key)
+            } else {
+                Err(ApiError::invalid(format_args!(
+                    "an id has 1 to {STRING_BYTES_MAX} bytes"
+                )))
+            }
         };
         match (
             self.topic,
@@ -143,7 +146,8 @@ impl Subject {
 
     /// Succeeds once a coordinator responds to requests.
     async fn check_loaded(&self, cluster: &Cluster, node: NodeId) -> Result<(), Pending> {
-        let (node, subject) = (cluster.node(node)?, self.clone());
+        let node = cluster.node(node)?;
+        let subject = self.clone();
         let asked = node.on_broker(|broker| async move {
             match subject {
                 Self::Partition(_) => {}

@@ -85,12 +85,13 @@ pub(super) fn describe(cluster: &Cluster) -> Json<Nodes> {
 /// Checks that a number is the id of a broker.
 pub(super) fn broker_id(cluster: &Cluster, id: i32) -> Result<NodeId, ApiError> {
     let brokers = &cluster.ports.brokers;
-    match brokers.contains_key(&NodeId(id)) {
-        true => Ok(NodeId(id)),
-        false => Err(ApiError::not_found(format_args!(
+    if brokers.contains_key(&NodeId(id)) {
+        Ok(NodeId(id))
+    } else {
+        Err(ApiError::not_found(format_args!(
             "there is no node {id}; the ids are from 1 to {}",
             brokers.len()
-        ))),
+        )))
     }
 }
 

@@ -66,7 +66,8 @@ async fn query(State(cluster): State<Arc<Cluster>>, uri: Uri) -> Result<Response
     if let Some(node) = query.selection.node {
         broker_id(&cluster, node)?;
     }
-    let (after, limit) = (query.after.unwrap_or(0), query.limit);
+    let after = query.after.unwrap_or(0);
+    let limit = query.limit;
     let journal = &cluster.requests.journal;
     let found = journal.query(&query.selection, after, limit.unwrap_or(DEFAULT_LIMIT));
     let Excerpt {
@@ -92,7 +93,8 @@ async fn clear(State(cluster): State<Arc<Cluster>>) -> Json<Requests<'static>> {
 }
 
 fn describe(entry: &Entry) -> Request<'_> {
-    let (request, parts) = (&*entry.request, entry.request.parts.iter());
+    let request = &*entry.request;
+    let parts = entry.request.parts.iter();
     let mut topics = BTreeMap::<_, BTreeSet<_>>::new();
     for part in parts.clone() {
         if let Some(topic) = part.topic.as_deref() {
@@ -108,7 +110,9 @@ fn describe(entry: &Entry) -> Request<'_> {
         version: request.version,
         topics,
         groups: parts.clone().filter_map(|it| it.group.as_deref()).collect(),
-        transactional_ids: (parts.filter_map(|it| it.transactional_id.as_deref())).collect(),
+        transactional_ids: parts
+            .filter_map(|it| it.transactional_id.as_deref())
+            .collect(),
         omitted: Some(entry.omitted_parts).filter(|it| *it > 0),
         outcome: entry.outcome,
         errors: entry.errors.iter().map(|code| code.name()).collect(),
@@ -119,8 +123,9 @@ fn describe(entry: &Entry) -> Request<'_> {
 fn parse_query(text: &str) -> Result<Query, String> {
     let mut query = Query::default();
     for pair in text.split('&').filter(|pair| !pair.is_empty()) {
-        let (name, value) =
-            (pair.split_once('=')).ok_or_else(|| format!("the parameter {pair:?} has no value"))?;
+        let (name, value) = pair
+            .split_once('=')
+            .ok_or_else(|| format!("the parameter {pair:?} has no value"))?;
         let selection = &mut query.selection;
         let set = match name {
             "api" => set(&mut selection.api, value),
@@ -149,7 +154,8 @@ fn set<T: FromStr>(field: &mut Option<T>, value: &str) -> Result<(), &'static st
 }
 
 fn percent_decode(text: &str) -> Option<String> {
-    let (mut bytes, mut decoded) = (text.bytes(), Vec::new());
+    let mut bytes = text.bytes();
+    let mut decoded = Vec::new();
     while let Some(byte) = bytes.next() {
         let mut digit = || char::from(bytes.next()?).to_digit(16);
         decoded.push(match byte {

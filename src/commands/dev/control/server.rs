@@ -73,9 +73,10 @@ impl ControlServer {
     }
 
     fn origin(&self) -> String {
-        match self.address.ip().is_unspecified() {
-            true => format!("http://localhost:{}", self.address.port()),
-            false => format!("http://{}", self.address),
+        if self.address.ip().is_unspecified() {
+            format!("http://localhost:{}", self.address.port())
+        } else {
+            format!("http://{}", self.address)
         }
     }
 
@@ -89,7 +90,8 @@ impl ControlServer {
         }
         settings.guard.names.extend(self.own_names.iter().cloned());
         settings.guard.allows_private_names = true;
-        let (brokers, guard) = (cluster.clone(), settings.guard.clone());
+        let brokers = cluster.clone();
+        let guard = settings.guard.clone();
         let source = move || brokers.running_brokers().iter().find_map(|it| it.console());
         let port = ConsolePort::new(settings, Box::new(source));
         let controls = router("").with_state(cluster.clone());
@@ -97,7 +99,8 @@ impl ControlServer {
     }
 
     pub fn serve(self, cluster: Arc<Cluster>) -> io::Result<HttpServer> {
-        let (mut router, (console, guard)) = (router(PREFIX), self.console(&cluster)?);
+        let mut router = router(PREFIX);
+        let (console, guard) = self.console(&cluster)?;
         // The port opens when the cluster is ready. It stays so while a test stops nodes.
         for question in [Question::Live, Question::Ready] {
             let answer = async move || Answer::unless(question, Vec::new()).to_string();
@@ -117,13 +120,15 @@ impl ControlServer {
 fn router(prefix: &str) -> Router<Arc<Cluster>> {
     let mut router = Router::new();
     for route in routes() {
-        let handler = match route.has_query {
-            true => route.handler,
-            false => route.handler.route_layer(map_request(refuse_query)),
+        let handler = if route.has_query {
+            route.handler
+        } else {
+            route.handler.route_layer(map_request(refuse_query))
         };
-        let handler = match route.method == Method::POST {
-            true => handler,
-            false => handler.route_layer(map_request(refuse_fields)),
+        let handler = if route.method == Method::POST {
+            handler
+        } else {
+            handler.route_layer(map_request(refuse_fields))
         };
         router = router.route(&format!("{prefix}{}", route.path), handler);
     }

@@ -54,7 +54,8 @@ async fn end(
     if members.is_empty() {
         let others =
             Vec::from_iter(all().map(|it| format!("{} of the client {}", it.id, it.client)));
-        let (state, others) = (&described.state, others.join(", "));
+        let state = &described.state;
+        let others = others.join(", ");
         return Err(ApiError::not_found(format_args!(
             "the group has no such member: it is {state}, with the members [{others}]"
         )));

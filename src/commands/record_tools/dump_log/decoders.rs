@@ -154,10 +154,8 @@ fn coordinator_record<'a>(
 }
 
 pub(super) fn control_record(record: &StoredRecord<'_>) -> Result<String, Failure> {
-    let (key, value) = (
-        record.key.unwrap_or_default(),
-        record.value.unwrap_or_default(),
-    );
+    let key = record.key.unwrap_or_default();
+    let value = record.value.unwrap_or_default();
     let control = ControlRecord::read(key, value).map_err(|why| {
         let offset = record.offset;
         Failure::corrupt(&format!(

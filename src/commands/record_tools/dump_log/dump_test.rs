@@ -39,7 +39,8 @@ fn batch(offset: i64, codec: Codec, key: &[u8], value: &[u8]) -> Vec<u8> {
 
 /// The output, followed by the findings or the failure.
 fn dump(path: &Path, settings: &Settings) -> String {
-    let (mut out, mut findings) = (Vec::new(), Findings::default());
+    let mut out = Vec::new();
+    let mut findings = Findings::default();
     match dump_file(path, settings, &mut out, &mut findings) {
         Ok(()) => findings.print(&mut out).unwrap(),
         Err(failure) => out.extend(failure.to_string().into_bytes()),
@@ -115,7 +116,8 @@ fn random_damage_ends_in_output_or_a_message() {
         Decoder::Transactions,
         Decoder::ShareState,
     ];
-    let (mut failures, mut records) = (0, 0);
+    let mut failures = 0;
+    let mut records = 0;
     for _ in 0..1500 {
         let log = ("0.log", logs[random.next_below(logs.len())].to_vec());
         let files = others.iter().chain([&log]).map(|(name, bytes)| {

@@ -27,9 +27,10 @@ impl Failure {
 
     pub(super) fn unreadable(path: &Path, why: &io::Error) -> Self {
         let path = path.display();
-        match why.kind() == io::ErrorKind::NotFound {
-            true => Self::File(Exception::no_such_file(&path.to_string())),
-            false => Self::exception("java.io.IOException", format!("{path}: {why}")),
+        if why.kind() == io::ErrorKind::NotFound {
+            Self::File(Exception::no_such_file(&path.to_string()))
+        } else {
+            Self::exception("java.io.IOException", format!("{path}: {why}"))
         }
     }
 

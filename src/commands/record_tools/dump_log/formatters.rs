@@ -33,7 +33,8 @@ impl InternalFormatter {
         key: Option<&[u8]>,
         value: Option<&[u8]>,
     ) -> Result<Option<String>, Malformed> {
-        let (kind, version) = (version_of(key), version_of(value));
+        let kind = version_of(key);
+        let version = version_of(value);
         let decoded = match (self, key) {
             (Self::Groups(kinds), Some(key)) if kinds.contains(&kind) => {
                 group_record(key, value, false)?

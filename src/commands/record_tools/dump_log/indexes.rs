@@ -180,7 +180,8 @@ impl Index {
     /// The check of OffsetIndex.sanityCheck.
     fn check_offset_index(&mut self) -> Result<(), Failure> {
         let last = (self.file.size()? / OFFSET_ENTRY_BYTES).saturating_sub(1);
-        let (path, base) = (self.absolute_path(), self.base_offset);
+        let path = self.absolute_path();
+        let base = self.base_offset;
         match self.offset_entry(last)? {
             Some((offset, _)) if offset < base => Err(corrupt_index(format!(
                 "Corrupt index found, index file {path} has non-zero size but the last offset is \
@@ -193,7 +194,8 @@ impl Index {
     /// The check of TimeIndex.sanityCheck.
     fn check_time_index(&mut self) -> Result<(), Failure> {
         let last = (self.file.size()? / TIME_ENTRY_BYTES).saturating_sub(1);
-        let (path, base) = (self.absolute_path(), self.base_offset);
+        let path = self.absolute_path();
+        let base = self.base_offset;
         let below = |field: &str, last: i64, first: i64| {
             corrupt_index(format!(
                 "Corrupt time index found, time index file ({path}) has non-zero size but the last \

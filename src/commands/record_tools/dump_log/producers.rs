@@ -34,7 +34,8 @@ fn check_snapshot(file: &mut WindowedFile) -> Result<u32, Failure> {
     let Some([high, low, a, b, c, d, count @ ..]) = file.array::<SNAPSHOT_HEADER_BYTES>(0)? else {
         return Err(invalid("the file ends inside its header"));
     };
-    let (version, count) = (i16::from_be_bytes([high, low]), u32::from_be_bytes(count));
+    let version = i16::from_be_bytes([high, low]);
+    let count = u32::from_be_bytes(count);
     if version != snapshot::VERSION {
         let why = format!("Snapshot contained an unknown file version {version}");
         return Err(invalid(&why));

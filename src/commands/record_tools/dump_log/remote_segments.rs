@@ -66,7 +66,8 @@ fn segment(record: &RemoteLogSegmentMetadataRecord) -> Result<String, Malformed>
 }
 
 fn segment_id(entry: &RemoteLogSegmentIdEntry) -> String {
-    let (partition, id) = (partition(&entry.topic_id_partition), entry.id);
+    let partition = partition(&entry.topic_id_partition);
+    let id = entry.id;
     format!("RemoteLogSegmentId{{topicIdPartition={partition}, id={id}}}")
 }
 

@@ -39,9 +39,10 @@ impl From<ClientError> for Failure {
     fn from(error: ClientError) -> Self {
         let why = printable(&error.to_string());
         // A broker that ends during a handshake is no reason to give up.
-        match error.is_unreachable() || matches!(error, ClientError::TlsFailed { .. }) {
-            true => Self::Passing(why),
-            false => Self::Final(why),
+        if error.is_unreachable() || matches!(error, ClientError::TlsFailed { .. }) {
+            Self::Passing(why)
+        } else {
+            Self::Final(why)
         }
     }
 }
@@ -209,10 +210,12 @@ fn check<T>(what: &str, outcome: Outcome<T>) -> Result<Option<T>, Failure> {
 }
 
 fn failure(what: &str, refusal: &Refusal) -> Failure {
-    let (code, message) = (refusal.code, printable(refusal.message_or_default()));
+    let code = refusal.code;
+    let message = printable(refusal.message_or_default());
     let why = format!("{what} has failed with {}: {message}", code.name());
-    match is_outage(code) {
-        true => Failure::Passing(why),
-        false => Failure::Final(why),
+    if is_outage(code) {
+        Failure::Passing(why)
+    } else {
+        Failure::Final(why)
     }
 }

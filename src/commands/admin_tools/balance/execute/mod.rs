@@ -181,7 +181,8 @@ impl Executor {
         let keys: Vec<&Key> = run.active.iter().map(|it| &it.key).collect();
         let mut seen = self.calls.partitions(&keys).await?;
         self.add_sizes(&run.active, &mut seen).await;
-        let (live, now) = (self.calls.live_brokers(), clock::now());
+        let live = self.calls.live_brokers();
+        let now = clock::now();
         let mut steps = Vec::new();
         for mut task in std::mem::take(&mut run.active) {
             let seen = seen.get(&task.key);
@@ -345,7 +346,8 @@ impl Run {
         self.status.finished += 1;
         self.status.copied += task.bytes;
         self.finished.insert(task.key);
-        (self.advanced_at, self.pause) = (now, PAUSE);
+        self.advanced_at = now;
+        self.pause = PAUSE;
     }
 
     fn status(&self) -> Status {

@@ -127,9 +127,10 @@ impl Task {
             return if can_end { Step::Reassign } else { Step::Wait };
         }
         self.unexpected_since = Some(unexpected_since);
-        match now.duration_since(unexpected_since) < METADATA_LAG {
-            true => Step::Wait,
-            false => Step::Overruled,
+        if now.duration_since(unexpected_since) < METADATA_LAG {
+            Step::Wait
+        } else {
+            Step::Overruled
         }
     }
 
@@ -226,12 +227,15 @@ mod tests {
         assert_eq!(task.next_step(Some(&seen), &[1, 2].into(), now), Step::Wait);
         let mut step = |seen: &Seen| task.next_step(Some(seen), &live, now);
         assert_eq!(step(&seen), Step::Reassign);
-        (seen.replicas, seen.target) = (vec![3, 2, 1], Some(vec![3, 2]));
+        seen.replicas = vec![3, 2, 1];
+        seen.target = Some(vec![3, 2]);
         assert_eq!(step(&seen), Step::Wait);
         // The controller has finished, and the metadata of the broker is behind.
         seen.target = None;
         assert_eq!(step(&seen), Step::Wait);
-        (seen.replicas, seen.isr, seen.leader) = (vec![3, 2], vec![2, 3], 2);
+        seen.replicas = vec![3, 2];
+        seen.isr = vec![2, 3];
+        seen.leader = 2;
         assert_eq!(step(&seen), Step::Elect);
         seen.leader = 3;
         assert_eq!(step(&seen), Step::Done);

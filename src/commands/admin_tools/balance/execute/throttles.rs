@@ -166,11 +166,13 @@ async fn write_rates(
     rate: Option<f64>,
     includes_unset: bool,
 ) -> Result<Vec<String>, Failure> {
-    let (kind, resource) = (ResourceType::Broker, id.to_string());
+    let kind = ResourceType::Broker;
+    let resource = id.to_string();
     let mut present = calls
         .options(kind, std::slice::from_ref(&resource), RATES)
         .await?;
-    let (mut changes, mut notes) = (Vec::new(), Vec::new());
+    let mut changes = Vec::new();
+    let mut notes = Vec::new();
     for (name, value) in RATES
         .into_iter()
         .zip(present.remove(&resource).unwrap_or_default())
@@ -230,7 +232,8 @@ mod tests {
 
     #[test]
     fn a_list_keeps_the_entries_of_other_clients() {
-        let (own, none) = ([(0, 4), (12, 1)].into(), BTreeSet::new());
+        let own = [(0, 4), (12, 1)].into();
+        let none = BTreeSet::new();
         let cases = [
             (None, &own, Some("00:4,012:1")),
             (Some("0:4,03:3"), &own, Some("0:4,00:4,012:1")),
