@@ -65,7 +65,8 @@ impl Availability {
             .filter(|it| !it.fenced)
         {
             let after = commit.after.brokers.registration(before.id).unwrap();
-            let (id, is_replaced) = (before.id.0, after.epoch != before.epoch);
+            let id = before.id.0;
+            let is_replaced = after.epoch != before.epoch;
             let node = cluster.node(id);
             // Only the process that has registered gets unfenced, and the epoch is the offset of that.
             if !(after.fenced || is_replaced)

@@ -65,7 +65,8 @@ pub(super) async fn check_full_workload(mut client: Client) {
     }
     let assignments = client.retry(settled_assignments).await;
 
-    let (cluster, history) = (&world.cluster, world.history.borrow());
+    let cluster = &world.cluster;
+    let history = world.history.borrow();
     let exists = |topic: &String| assignments.contains_key(&format!("{topic}-0"));
     assert!(
         history.created_topics.iter().all(exists),
@@ -153,7 +154,8 @@ pub(super) async fn settled_assignments(client: &mut Client) -> Option<Assignmen
         let mut view = Assignments::new();
         for topic in &metadata.topics {
             for partition in &topic.partitions {
-                let (topic, index) = (topic.name.as_ref()?.as_str(), partition.partition_index);
+                let topic = topic.name.as_ref()?.as_str();
+                let index = partition.partition_index;
                 let name = format!("{topic}-{index}");
                 let replicas = partition.replica_nodes.len();
                 let is_in_sync =
@@ -260,13 +262,12 @@ fn check_replicas(cluster: &Cluster, name: &str, replicas: &[i32], offsets: Rang
 /// What compaction must keep of a log: the offset and the value of each key's last committed record.
 /// A record without a key counts under its value.
 pub(super) fn last_committed_values(log: &StoredLog) -> BTreeMap<Vec<u8>, (i64, Option<Vec<u8>>)> {
-    let (mut values, mut next_marker_commits) = (BTreeMap::new(), BTreeMap::new());
+    let mut values = BTreeMap::new();
+    let mut next_marker_commits = BTreeMap::new();
     for bytes in log.values().rev() {
         let batch = Batch::parse(bytes).unwrap();
-        let (header, records) = (
-            &batch.header,
-            Records::decompress(&batch, u64::MAX).unwrap(),
-        );
+        let header = &batch.header;
+        let records = Records::decompress(&batch, u64::MAX).unwrap();
         let records: Vec<_> = records.iter().map(Result::unwrap).collect();
         for record in records.iter().rev() {
             let key = record.key.or(record.value).unwrap();

@@ -66,7 +66,8 @@ impl Client {
     /// Moves a consumer to the rack of a random broker, if the cluster has racks.
     pub(super) fn choose_rack(&mut self) {
         if self.world.cluster.has_racks {
-            (self.rack, self.read_replica) = (rack_of(self.any_broker()), None);
+            self.rack = rack_of(self.any_broker());
+            self.read_replica = None;
         }
     }
 
@@ -143,7 +144,8 @@ impl Client {
                 .iter()
                 .find(|one| one.partition_index == partition)?;
             if found.leader_id.0 >= 0 && found.leader_epoch >= self.leader_epoch {
-                (self.leader, self.leader_epoch) = (Some(found.leader_id.0), found.leader_epoch);
+                self.leader = Some(found.leader_id.0);
+                self.leader_epoch = found.leader_epoch;
             }
         }
         self.leader
@@ -151,7 +153,8 @@ impl Client {
 
     /// Makes the next request look for the leader, in any epoch.
     pub(super) fn forget_leader(&mut self) {
-        (self.leader, self.leader_epoch) = (None, -1);
+        self.leader = None;
+        self.leader_epoch = -1;
     }
 
     /// Repeats an operation until it succeeds, each time with new metadata.

@@ -77,7 +77,8 @@ impl Reader {
 
     /// Adds the records of one Fetch response to the history; returns the high watermark.
     async fn read(&mut self) -> i64 {
-        let (partition, position) = (self.partition, self.position);
+        let partition = self.partition;
+        let position = self.position;
         let fetch = async |client: &mut Client| {
             consumer::fetch(client, partition, position, Isolation::ReadCommitted).await
         };
@@ -86,7 +87,8 @@ impl Reader {
         let history = &mut self.client.world.history.borrow_mut().transactions;
         for batch in Batches::new(response.records.as_deref().unwrap_or_default()) {
             let batch = batch.unwrap();
-            let (offset, producer) = (batch.header.base_offset, batch.header.producer_id);
+            let offset = batch.header.base_offset;
+            let producer = batch.header.producer_id;
             assert_eq!(offset, self.position, "offsets have a gap");
             assert!(
                 offset < response.last_stable_offset,

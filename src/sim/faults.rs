@@ -101,9 +101,10 @@ pub(super) async fn run_for(world: &World, faulty_time: Duration, clock_offsets_
 
 /// Prefers leaders, whose faults have the most consequences.
 fn random_victim(world: &World) -> Rc<SimNode> {
-    let partition = match sim::one_in(3) {
-        true => (METADATA_TOPIC, 0),
-        false => sim::pick(world.busy_partitions),
+    let partition = if sim::one_in(3) {
+        (METADATA_TOPIC, 0)
+    } else {
+        sim::pick(world.busy_partitions)
     };
     match world.history.borrow().last_leader(partition) {
         Some(leader) if sim::one_in(2) => world.cluster.node(leader).clone(),
@@ -154,7 +155,8 @@ fn is_allowed(fault: NodeFault, cluster: &Cluster, node: &SimNode) -> bool {
 }
 
 async fn break_node(node: Rc<SimNode>, fault: NodeFault) {
-    let (host, duration) = (&node.host, random_duration());
+    let host = &node.host;
+    let duration = random_duration();
     info!(?fault, ?duration, "node {} gets a fault", node.id());
     match fault {
         NodeFault::Freeze => node.process().freeze(),
@@ -260,7 +262,8 @@ pub(super) async fn divert(
 fn random_links(cluster: &Cluster, node: &SimNode) -> Vec<(IpAddr, IpAddr)> {
     let nodes = cluster.nodes.iter().map(|node| &node.host);
     let hosts = nodes.chain(&cluster.client_hosts).map(|host| host.ip());
-    let (mut near, mut far) = (vec![node.host.ip()], Vec::new());
+    let mut near = vec![node.host.ip()];
+    let mut far = Vec::new();
     for host in hosts.filter(|host| *host != node.host.ip()) {
         match sim::below(5) {
             0 => near.push(host),
@@ -286,7 +289,8 @@ async fn break_links(links: Vec<(IpAddr, IpAddr)>) {
         loss_percent: sim::pick(&[0, 30]),
         bytes_per_second: sim::pick(&[None, Some(5_000)]),
     };
-    let (link, duration) = (sim::pick(&[Link::CUT, Link::CUT, poor]), random_duration());
+    let link = sim::pick(&[Link::CUT, Link::CUT, poor]);
+    let duration = random_duration();
     info!(?link, ?duration, ?links, "links get a fault");
     let set_all = |link| {
         links

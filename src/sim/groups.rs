@@ -136,7 +136,8 @@ impl Member {
             return;
         };
         if rejoins.iter().any(|it| it.code() == code) {
-            (self.coordinator, self.epoch) = (Some(coordinator), 0);
+            self.coordinator = Some(coordinator);
+            self.epoch = 0;
         } else if succeeded(code, COORDINATOR_ERRORS).is_some() {
             self.coordinator = Some(coordinator);
             let world = &self.client.world;

@@ -111,7 +111,8 @@ async fn run(theme: &Theme, dir: &Path, acks: i16) -> String {
     let hosts = world.cluster.client_hosts.iter();
     let processes = hosts.map(|host| Process::start(host, std::future::pending()));
     let processes: Vec<_> = processes.collect();
-    let (main, client) = (&processes[0], || Client::new(&world));
+    let main = &processes[0];
+    let client = || Client::new(&world);
 
     let has_brokers = !world.cluster.brokers().is_empty();
     let clients = match theme.workload {
@@ -223,7 +224,8 @@ async fn complete<T>(step: &str, work: impl Future<Output = Result<T, JoinError>
 }
 
 fn summary(world: &World, workload: Workload) -> String {
-    let (history, writes) = (world.history.borrow(), world.writes.borrow());
+    let history = world.history.borrow();
+    let writes = world.writes.borrow();
     let mut parts = vec![
         format!("{} nodes", world.cluster.nodes.len()),
         format!(

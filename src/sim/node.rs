@@ -50,7 +50,8 @@ pub(super) struct SimNode {
 
 impl SimNode {
     pub(super) fn new(host: Rc<Host>, roles: &str, cluster_options: &str) -> Self {
-        let (id, ip) = (host.id, host.ip());
+        let id = host.id;
+        let ip = host.ip();
         let listeners = roles
             .replace(BROKER, &format!("PLAINTEXT://{ip}:{BROKER_PORT}"))
             .replace(CONTROLLER, &format!("CONTROLLER://{ip}:{CONTROLLER_PORT}"));
@@ -129,7 +130,8 @@ impl SimNode {
     /// Puts in a copy, or else an empty disk. The process must have ended.
     pub(super) fn replace_disk(&self, copy: Option<&Path>) {
         info!(?copy, "node {} gets another disk", self.id());
-        let (former, dir) = (self.host.replace_disk(copy), self.metadata_dir());
+        let former = self.host.replace_disk(copy);
+        let dir = self.metadata_dir();
         let dir = former.join(dir.strip_prefix(self.host.dir()).unwrap());
         self.former_metadata_dirs.borrow_mut().push(dir);
     }
@@ -216,9 +218,10 @@ impl SimNode {
 
     /// Kills the node or stops it in order. Its start must be able to complete.
     pub(super) async fn kill_or_stop(&self) {
-        match sim::one_in(2) {
-            true => self.kill(),
-            false => self.stop().await,
+        if sim::one_in(2) {
+            self.kill()
+        } else {
+            self.stop().await
         }
     }
 

@@ -72,7 +72,8 @@ pub(super) struct Pipeline {
 impl PipelinedProducer {
     /// Gets a producer id, and connects to all brokers.
     pub(super) async fn start(client: &mut Client, library: Library, topic: &str) -> Self {
-        let (world, mut connections) = (client.world.clone(), BTreeMap::new());
+        let world = client.world.clone();
+        let mut connections = BTreeMap::new();
         for broker in world.cluster.brokers() {
             connections.insert(broker, Pipeline::open(client, broker).await);
         }
@@ -127,7 +128,9 @@ impl PipelinedProducer {
             let value = records.iter().next().unwrap().unwrap().value.unwrap();
             usize::from_be_bytes(value.try_into().unwrap())
         }));
-        let (library, topic, count) = (self.library, &self.topic, self.batches.len());
+        let library = self.library;
+        let topic = &self.topic;
+        let count = self.batches.len();
         assert!(
             stored.iter().copied().eq(0..count),
             "{library:?} reported {count} records as delivered, but {topic} has {stored:?}"
@@ -159,7 +162,8 @@ impl PipelinedProducer {
         }
         self.is_draining = false;
         if std::mem::take(&mut self.needs_new_epoch) {
-            (self.epoch, self.first_of_epoch) = (self.epoch + 1, first);
+            self.epoch = self.epoch + 1;
+            self.first_of_epoch = first;
         }
         let next = self
             .batches
@@ -230,7 +234,8 @@ impl Pipeline {
 
     /// Sends the request for the batch with this number.
     pub(super) async fn send(&mut self, number: usize, request: &ProduceRequest) {
-        let (mut body, mut frame) = (BytesMut::new(), Vec::new());
+        let mut body = BytesMut::new();
+        let mut frame = Vec::new();
         encode_request(request, VERSION_WITH_NAMES, 0, None, &mut body).unwrap();
         frame.put_u32(body.len().try_into().unwrap());
         frame.put(body);
@@ -240,7 +245,8 @@ impl Pipeline {
 
     /// The batches whose responses have arrived, with their results.
     pub(super) fn take_responses(&mut self) -> Vec<(usize, ErrorCode)> {
-        let (mut buffer, mut responses) = ([0; 1024], Vec::new());
+        let mut buffer = [0; 1024];
+        let mut responses = Vec::new();
         while let Ok(count @ 1..) = self.stream.try_read(&mut buffer) {
             self.received.put(&buffer[..count]);
         }

@@ -32,18 +32,21 @@ pub(super) struct Restored {
 
 /// Checks cuts against the history, and against the disks of the settled cluster.
 pub(super) fn check<'a>(world: &World, cuts: impl Iterator<Item = &'a Restored>) {
-    let (history, mut real_logs) = (world.history.borrow(), BTreeMap::new());
+    let history = world.history.borrow();
+    let mut real_logs = BTreeMap::new();
     for restored in cuts {
         let name = restored.cut.name();
         let missing = restored.first_missing(&history, name.time_ms);
         assert!(missing.is_none(), "stale cut: {name} lacks {missing:?}");
         restored.check_transactions_and_offset(&history);
         for (saved, log) in restored.cut.logs.iter().zip(&restored.logs) {
-            let (topic, index) = (saved.partition.name.as_str(), saved.partition.partition);
+            let topic = saved.partition.name.as_str();
+            let index = saved.partition.partition;
             let real = real_logs
                 .entry((topic, index))
                 .or_insert_with(|| real_log(world, topic, index));
-            let (found, place) = (contents(log), format!("{topic}-{index} in {name}"));
+            let found = contents(log);
+            let place = format!("{topic}-{index} in {name}");
             check_log(topic, saved.log_start..saved.copy.end, &found, real, &place);
             if topic == COMPACTED_TOPIC {
                 check_keys(world, saved.copy.end, &found, &place);
@@ -55,8 +58,8 @@ pub(super) fn check<'a>(world: &World, cuts: impl Iterator<Item = &'a Restored>)
 impl Restored {
     pub(super) async fn read(archive: &Archive, name: CutName) -> Result<Self, Fault> {
         let cut = archive.read_cut(name).await?;
-        let (selection, (sender, mut receiver)) =
-            (Selection::new(&cut, None), mpsc::channel(1 << 16));
+        let selection = Selection::new(&cut, None);
+        let (sender, mut receiver) = mpsc::channel(1 << 16);
         selection
             .read_segments(archive, sender.clone(), &|_, _| ())
             .await?;
@@ -86,7 +89,8 @@ impl Restored {
 
     /// The first operation that was acknowledged before a time, and that the cut lacks.
     pub(super) fn first_missing(&self, history: &History, before_ms: i64) -> Option<Acknowledged> {
-        let (transactions, committed) = (self.transactions(0), self.group_offsets().remove(GROUP));
+        let transactions = self.transactions(0);
+        let committed = self.group_offsets().remove(GROUP);
         let is_late_commit = committed.is_some_and(|it| history.is_unanswered_commit(0, it));
         let earlier = history.acknowledged.iter().filter(|it| it.0 < before_ms);
         earlier.map(|it| it.1).find(|it| match *it {
@@ -101,7 +105,8 @@ impl Restored {
     }
 
     fn check_transactions_and_offset(&self, history: &History) {
-        let (name, offsets) = (self.cut.name(), self.group_offsets());
+        let name = self.cut.name();
+        let offsets = self.group_offsets();
         let has_offset = |number: &usize| offsets.contains_key(group_of(*number).as_str());
         let with_offsets =
             BTreeSet::from_iter((0..history.transactions.count()).filter(has_offset));
@@ -113,7 +118,8 @@ impl Restored {
                 "torn transaction: partition {index} and the offsets in {name}"
             );
         }
-        let (offset, end) = (offsets.get(GROUP), self.end(TOPIC, 0));
+        let offset = offsets.get(GROUP);
+        let end = self.end(TOPIC, 0);
         assert!(
             offset <= Some(&end),
             "skipped records: a group is at {offset:?} of {end} in {name}"
@@ -194,7 +200,8 @@ fn check_log(topic: &str, offsets: Range<i64>, found: &Contents, real: &Contents
 fn check_keys(world: &World, end: i64, found: &Contents, place: &str) {
     let values = BTreeMap::from_iter(found.values().cloned());
     for (key, expected) in BTreeMap::from_iter((0..end).map(record_at)) {
-        let (value, name) = (values.get(&key).cloned().flatten(), key.escape_ascii());
+        let value = values.get(&key).cloned().flatten();
+        let name = key.escape_ascii();
         if expected.is_some() {
             assert!(value == expected, "lost key: {name} of {place}");
         } else {
@@ -224,7 +231,8 @@ fn has_missed_tombstone(world: &World, key: &[u8]) -> bool {
 
 fn real_log(world: &World, topic: &str, index: i32) -> Contents {
     let leader = world.image().partition(topic, index).unwrap().leader.0;
-    let (node, dir) = (world.cluster.node(leader), format!("{topic}-{index}"));
+    let node = world.cluster.node(leader);
+    let dir = format!("{topic}-{index}");
     let log = stored_log(node, &dir);
     if [COMPACTED_TOPIC, TIERED_TOPIC].contains(&topic) {
         let last = log.keys().next_back().copied();

@@ -42,7 +42,8 @@ fn clusters_lose_nothing() {
     let seeds = seeds_of(variable(THEME), first).take(count);
     let seeds: Vec<_> = seeds.take_while(|seed| *seed < end).collect();
     assert!(!seeds.is_empty(), "no seed is selected");
-    let (count, seeds) = (seeds.len(), Mutex::new(seeds.into_iter()));
+    let count = seeds.len();
+    let seeds = Mutex::new(seeds.into_iter());
     let failures = Mutex::new(BTreeMap::new());
     tasks::run_on_threads(jobs, || {
         for seed in std::iter::from_fn(|| seeds.lock().next()) {
@@ -175,10 +176,12 @@ fn run_test_in_new_process(
     let report = String::from_utf8_lossy(&output.stderr)
         .trim()
         .replace('\n', " ");
-    match output.status.success() && report.contains("trace") {
-        true => Ok(report),
-        false if output.status.code() == Some(1) => Err(report),
-        false => Err(format!("{report} ({})", output.status)),
+    if output.status.success() && report.contains("trace") {
+        Ok(report)
+    } else if output.status.code() == Some(1) {
+        Err(report)
+    } else {
+        Err(format!("{report} ({})", output.status))
     }
 }
 

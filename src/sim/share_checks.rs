@@ -156,9 +156,10 @@ async fn check_all_records(client: &mut Client) {
     let assignments = client.retry(settled_assignments).await;
     let history = &mut *world.history.borrow_mut();
     let options = history.shares.options;
-    let dead_letters = match options.has_dead_letters {
-        true => dead_letters(&log_of_leader(&world, &assignments, (DEAD_LETTER_TOPIC, 0))),
-        false => BTreeSet::new(),
+    let dead_letters = if options.has_dead_letters {
+        dead_letters(&log_of_leader(&world, &assignments, (DEAD_LETTER_TOPIC, 0)))
+    } else {
+        BTreeSet::new()
     };
     history.shares.check_dead_letters(dead_letters.clone());
     for (queue, log) in QUEUES.into_iter().zip(&logs) {

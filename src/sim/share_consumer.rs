@@ -141,7 +141,8 @@ impl Member {
             return None;
         }
         succeeded(response.error_code, COORDINATOR_ERRORS)?;
-        (self.coordinator, self.epoch) = (Some(coordinator), response.member_epoch);
+        self.coordinator = Some(coordinator);
+        self.epoch = response.member_epoch;
         // Leaders do not check assignments. Members that keep their former partitions compete for
         // records, while after the repair the assignments must cover every partition.
         let world = &self.client.world;

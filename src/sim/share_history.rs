@@ -123,7 +123,8 @@ impl ShareHistory {
 
     /// Adds an offset that a session has acquired.
     pub(super) fn saw_delivery(&mut self, delivery: &Exchange, offset: i64, count: i16) {
-        let (options, queue) = (self.options, delivery.queue);
+        let options = self.options;
+        let queue = delivery.queue;
         assert!(
             (1..=options.delivery_limit).contains(&count),
             "too many deliveries: offset {offset} of {queue:?} has the count {count}"

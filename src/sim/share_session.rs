@@ -169,7 +169,8 @@ impl Session {
             ..ShareFetchRequest::default()
         };
         if !request.is_renew_ack {
-            (request.min_bytes, request.max_bytes) = (1, sim::pick(&[1, 1 << 20, 1 << 20]));
+            request.min_bytes = 1;
+            request.max_bytes = sim::pick(&[1, 1 << 20, 1 << 20]);
             request.max_wait_ms = sim::pick(&[0, 500, 500]);
             request.max_records = sim::pick(&[1, 2, 5, 500]);
             request.batch_size = sim::pick(&[1, 500]);
@@ -184,7 +185,8 @@ impl Session {
         };
         self.end_request(response.error_code, sent)?;
         self.partitions = wanted;
-        let (mut unanswered, mut has_failed) = (acks.clone(), false);
+        let mut unanswered = acks.clone();
+        let mut has_failed = false;
         for topic in &response.responses {
             for partition in &topic.partitions {
                 let exchange = self.exchange(topic.topic_id, partition.partition_index, sent);

@@ -55,8 +55,8 @@ pub(super) async fn accept_next(client: &mut Client) -> Option<i64> {
         .partitions
         .first()?
         .acquired_records;
-    let (first_offset, last_offset) =
-        (acquired.first()?.first_offset, acquired.last()?.last_offset);
+    let first_offset = acquired.first()?.first_offset;
+    let last_offset = acquired.last()?.last_offset;
     let mut accept = ShareAcknowledgeRequest {
         group_id: fetch.group_id,
         member_id: fetch.member_id,

@@ -207,10 +207,8 @@ fn check_synced(key: &str, content: &[u8]) {
     let [topic, partition, file] = key.split('/').collect::<Vec<_>>()[..] else {
         panic!("{key} is no key of a segment");
     };
-    let (topic, (start, _)) = (
-        &topic[..topic.len() - ID_LEN],
-        file.split_once('-').unwrap(),
-    );
+    let topic = &topic[..topic.len() - ID_LEN];
+    let (start, _) = file.split_once('-').unwrap();
     let host = &Process::current().unwrap().host;
     for dir in Disk.list(host.dir()).unwrap_or_default() {
         let path = format!("{}/{topic}-{partition}/{start}.log", dir.name);
@@ -230,7 +228,8 @@ impl Store for SimStore {
             check_synced(key, &content);
         }
         // The original counts for the memory of uploads as long as it exists.
-        let (key, content) = (key.to_owned(), Bytes::copy_from_slice(&content));
+        let key = key.to_owned();
+        let content = Bytes::copy_from_slice(&content);
         self.request(format!("put {key}"), move |store| {
             if store.health == Health::Full {
                 return Err(StoreError::Failed("the store is full".to_owned()));

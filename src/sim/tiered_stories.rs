@@ -119,7 +119,8 @@ fn a_search_by_time_goes_on_behind_records_that_are_deleted_meanwhile() {
             .with_replica_id((-1).into())
             .with_timeout_ms(SERVER_TIMEOUT_MS)
             .with_topics(vec![topic]);
-        let (mut reader, mut deleter) = (Client::new(&world), Client::new(&world));
+        let mut reader = Client::new(&world);
+        let mut deleter = Client::new(&world);
         world.store.content().health = Health::Hanging;
         let delete = async {
             clock::sleep(Duration::from_millis(200)).await;
@@ -187,13 +188,15 @@ async fn count_refusals(world: &World, rounds: u32) -> usize {
 fn lose_unsynced_records(topic: &TieredTopic) {
     let node = topic.world.cluster.node(NODE);
     node.kill();
-    let (disk, mut is_cut) = (node.host.copy_disk(), false);
+    let disk = node.host.copy_disk();
+    let mut is_cut = false;
     for path in stored::segments(node, &topic.placed().dir_name).into_values() {
         let durable = node.host.durable_content(&path);
         let copy = disk.join(path.strip_prefix(node.host.dir()).unwrap());
-        match is_cut {
-            true => fs::remove_file(copy).unwrap(),
-            false => fs::write(copy, &durable).unwrap(),
+        if is_cut {
+            fs::remove_file(copy).unwrap()
+        } else {
+            fs::write(copy, &durable).unwrap()
         }
         is_cut |= durable != fs::read(path).unwrap();
     }

@@ -129,7 +129,11 @@ impl TieredTopic {
         let response = consumer::fetch_from(client, (broker, -1), 0, offset, isolation).await?;
         let records = response.records.filter(|it| !it.is_empty())?;
         let source = format!("a response of node {broker}");
-        Some((self.history.borrow_mut()).saw_batches(offset, &records, &source))
+        Some(
+            self.history
+                .borrow_mut()
+                .saw_batches(offset, &records, &source),
+        )
     }
 
     /// Asks the current leader, and checks its response.
@@ -149,7 +153,9 @@ impl TieredTopic {
         let response = client.call(state.leader.0, &request).await?;
         let found = Some(&response.topics[0].partitions[0]).filter(|it| it.error_code == 0)?;
         let deleted_end = deleted.last().copied().unwrap_or(0);
-        (self.history.borrow_mut()).saw_start(epoch, found.offset, deleted_end);
+        self.history
+            .borrow_mut()
+            .saw_start(epoch, found.offset, deleted_end);
         Some(found.offset)
     }
 
@@ -200,7 +206,8 @@ impl TieredTopic {
 
     /// Reads everything from the log start on at the leader; returns that start.
     pub(super) async fn check_records(&self) -> i64 {
-        let (mut client, mut position) = (self.client(), 0);
+        let mut client = self.client();
+        let mut position = 0;
         let read_all = async {
             while position < self.history.borrow().end() {
                 let read = async |client: &mut Client| {
@@ -224,7 +231,8 @@ impl TieredTopic {
         self.write(1).await;
         let mut replicas = Vec::from_iter(self.partition().replicas.iter().map(|it| it.0));
         for id in &replicas {
-            let (node, dir) = (self.world.cluster.node(*id), self.placed().dir_name);
+            let node = self.world.cluster.node(*id);
+            let dir = self.placed().dir_name;
             let is_small = || stored::segments(node, &dir).len() <= LOCAL_SEGMENTS_MAX;
             poll("the deletion of local segments", is_small).await;
         }

@@ -64,7 +64,9 @@ impl TransactionHistory {
     }
 
     pub(super) fn check_requested(&self, with_offsets: &BTreeSet<usize>) {
-        let dirty = (with_offsets.iter()).find(|it| self.commits[**it] == Commit::NotRequested);
+        let dirty = with_offsets
+            .iter()
+            .find(|it| self.commits[**it] == Commit::NotRequested);
         assert_eq!(dirty, None, "dirty read: the offset of a transaction");
     }
 
@@ -77,15 +79,16 @@ impl TransactionHistory {
                 "torn transaction: {number} has the effects {found:?}"
             );
             let was_visible = self.visible.keys().any(|(seen, _)| *seen == number);
-            match found[0] {
-                true => assert!(
+            if found[0] {
+                assert!(
                     !self.skipped.contains(&number),
                     "a reader skipped the committed transaction {number}"
-                ),
-                false => assert!(
+                )
+            } else {
+                assert!(
                     *commit != Commit::Acknowledged && !was_visible,
                     "lost transaction: {number}"
-                ),
+                )
             }
         }
     }

@@ -127,7 +127,8 @@ impl Producer {
 
     /// Begins anew with the next epoch.
     pub(super) async fn restart(&mut self) {
-        ((self.id, self.epoch), self.sequence) = (self.init().await, 0);
+        (self.id, self.epoch) = self.init().await;
+        self.sequence = 0;
     }
 
     pub(super) async fn transact(&mut self, commit: bool) -> Option<()> {
@@ -299,7 +300,8 @@ impl Producer {
             )
             .await?;
         if self.versions == VERSION_2 {
-            (self.id, self.epoch) = (response.producer_id, response.producer_epoch);
+            self.id = response.producer_id;
+            self.epoch = response.producer_epoch;
         } else {
             self.sequence += 1;
         }

@@ -112,7 +112,8 @@ impl World {
 
     /// Whether the present process of a broker is unfenced.
     pub(super) fn is_active(&self, id: i32) -> bool {
-        let (metadata, image) = (self.metadata.borrow(), self.image());
+        let metadata = self.metadata.borrow();
+        let image = self.image();
         image.brokers.registration(NodeId(id)).is_some_and(|it| {
             it.is_active()
                 && self
@@ -125,7 +126,8 @@ impl World {
     /// Waits until all brokers are unfenced, all replicas are in sync, and all nodes know that.
     pub(super) async fn settle(&self) {
         let is_settled = || {
-            let (metadata, image) = (self.metadata.borrow(), self.image());
+            let metadata = self.metadata.borrow();
+            let image = self.image();
             let is_current = |id| metadata.applied_offset(id) == metadata.end_offset();
             let mut partitions = image.topics.iter().flat_map(|it| it.partitions.values());
             metadata.end_offset() > 0

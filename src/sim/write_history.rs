@@ -103,7 +103,8 @@ mod tests {
     fn lose_record(excused: Range<u64>, was_election_unclean: bool) -> Writes {
         let secs =
             |range: Range<u64>| Duration::from_secs(range.start)..Duration::from_secs(range.end);
-        let (condition, partition) = (InherentLoss::UncleanElection, 0);
+        let condition = InherentLoss::UncleanElection;
+        let partition = 0;
         let mut writes = Writes::default();
         writes.acknowledged.push(Write {
             partition,

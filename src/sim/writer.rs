@@ -50,10 +50,8 @@ pub(super) async fn write_some(world: &Rc<World>) {
 
 /// Each attempt has a value of its own, so that a repeated record cannot stand in for a lost one.
 async fn try_write(client: &mut Client, partition: i32) -> Option<()> {
-    let (value, sent) = (
-        sim::below(usize::MAX).to_string().into_bytes(),
-        sim::elapsed(),
-    );
+    let value = sim::below(usize::MAX).to_string().into_bytes();
+    let sent = sim::elapsed();
     let mut batch = BatchBuilder::new(0);
     batch.append(clock::wall_ms(), None, Some(&value), &[]);
     let request = producer::produce_request(TOPIC, partition, batch).with_acks(-1);
@@ -78,7 +76,8 @@ pub(super) async fn check_records(world: &Rc<World>, partition: i32) -> i64 {
     let fetch = async |client: &mut Client, offset| {
         consumer::fetch(client, partition, offset, Isolation::ReadUncommitted).await
     };
-    let (mut log, mut end) = (BTreeMap::new(), 0);
+    let mut log = BTreeMap::new();
+    let mut end = 0;
     let last = world.writes.borrow().acknowledged.last().unwrap().offset;
     while end <= last {
         let response = client.retry(async |client| fetch(client, end).await).await;

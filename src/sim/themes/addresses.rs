@@ -38,8 +38,10 @@ pub(super) async fn run(mut client: Client) {
 /// One voter gets the requests for two. It must not count twice, and the other must catch up.
 async fn misdirect_voter(client: &mut Client) {
     let world = client.world.clone();
-    let (controller, standbys) = (world.controller(), world.standby_controllers());
-    let (absent, other) = (standbys[0], standbys[1]);
+    let controller = world.controller();
+    let standbys = world.standby_controllers();
+    let absent = standbys[0];
+    let other = standbys[1];
     if !sim::one_in(4) {
         world.cluster.node(absent).kill_or_stop().await;
     }
@@ -61,7 +63,8 @@ async fn misdirect(world: &World, (node, port): (i32, u16), other: i32) {
     let cluster = &world.cluster;
     let hosts = cluster.nodes.iter().map(|node| node.host.ip());
     let hosts: Vec<IpAddr> = hosts.filter(|_| !sim::one_in(5)).collect();
-    let (address, duration) = (cluster.node(node).address(port), sim::millis(100..=3000));
+    let address = cluster.node(node).address(port);
+    let duration = sim::millis(100..=3000);
     info!(?hosts, ?duration, "{address} leads to node {other}");
     divert(
         &hosts,

@@ -190,10 +190,8 @@ struct Watcher<'a> {
 
 impl Watcher<'_> {
     async fn read_cuts(&self) {
-        let (store, key) = (
-            &self.world.store,
-            Arc::new(Key::read(&self.config).unwrap()),
-        );
+        let store = &self.world.store;
+        let key = Arc::new(Key::read(&self.config).unwrap());
         let mut checked = (0, 0);
         loop {
             let (writes, deletions) = store.changes();
@@ -265,7 +263,8 @@ impl Watcher<'_> {
     async fn await_idle(&self) {
         let interval = Duration::from_millis(self.config.backup_interval_ms.try_into().unwrap());
         let intervals = if sim::one_in(10) { 12 } else { 2 };
-        let (mut quiet, writes) = (0, || self.world.store.changes().0);
+        let mut quiet = 0;
+        let writes = || self.world.store.changes().0;
         while quiet < intervals {
             let before = writes();
             clock::sleep(interval).await;

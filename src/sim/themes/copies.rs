@@ -38,9 +38,10 @@ pub(super) async fn run(mut client: Client) {
     writer::write_some(&world).await;
     sleep_ms(0..=2000).await;
     stir_clients(&world).await;
-    match starts_twice {
-        true => start_second_process(&world, node, &copy).await,
-        false => restore(&world, node, &copy).await,
+    if starts_twice {
+        start_second_process(&world, node, &copy).await
+    } else {
+        restore(&world, node, &copy).await
     }
 }
 

@@ -62,16 +62,19 @@ pub(super) async fn run(client: Client) {
             Freeze,
             Kill,
         ]);
-        let (controller, brokers) = (world.controller(), world.cluster.brokers());
-        let victim = match fault == ClosedPort || (fault == Freeze && sim::one_in(2)) {
-            true => controller,
-            false => sim::pick(&brokers),
+        let controller = world.controller();
+        let brokers = world.cluster.brokers();
+        let victim = if fault == ClosedPort || (fault == Freeze && sim::one_in(2)) {
+            controller
+        } else {
+            sim::pick(&brokers)
         };
         let is_long =
             fault == ClosedPort || (matches!(fault, Refusal | Cut | Freeze) && sim::one_in(3));
-        let duration = match is_long {
-            true => sim::millis(SHORT_FAULT_MS_MAX..=12_000),
-            false => sim::millis(100..=SHORT_FAULT_MS_MAX),
+        let duration = if is_long {
+            sim::millis(SHORT_FAULT_MS_MAX..=12_000)
+        } else {
+            sim::millis(100..=SHORT_FAULT_MS_MAX)
         };
         let hits_controller = fault == ProxyRestart || (victim == controller && fault != Stall);
         sleep_ms(0..=1000).await;
@@ -92,13 +95,15 @@ pub(super) async fn run(client: Client) {
 
 async fn inject(world: &World, fault: Fault, victim: i32, duration: Duration) {
     let cluster = &world.cluster;
-    let (node, all) = (cluster.node(victim), cluster.ids());
+    let node = cluster.node(victim);
+    let all = cluster.ids();
     let hosts: Vec<_> = cluster.nodes.iter().map(|node| node.host.ip()).collect();
     let controllers = cluster.nodes.iter().map(|it| it.address(CONTROLLER_PORT));
     let controllers: Vec<_> = controllers.collect();
     match fault {
         Fault::Refusal => {
-            let (host, listeners) = ([node.host.ip()], listeners(node));
+            let host = [node.host.ip()];
+            let listeners = listeners(node);
             tokio::join!(
                 divert(&host, &controllers, Detour::Refused, duration),
                 divert(&hosts, &listeners, Detour::Refused, duration),

@@ -132,7 +132,8 @@ impl Story {
         for id in &away {
             self.world.cluster.node(*id).stop().await;
         }
-        let (leader, start) = (self.partition().leader.0, self.end - sim::pick(&[0, 1]));
+        let leader = self.partition().leader.0;
+        let start = self.end - sim::pick(&[0, 1]);
         sleep_ms(100..=1000).await;
         let code = admin::request_deletion(&mut self.topic.client, leader, start).await;
         assert!(
@@ -213,7 +214,8 @@ impl Story {
         cut_power(&self.world, &self.brokers);
         start_together(&self.world, &self.brokers);
         self.world.settle().await;
-        let (kept, finished) = (self.offset(LATEST).await, self.end);
+        let kept = self.offset(LATEST).await;
+        let finished = self.end;
         while self.end <= finished {
             self.write().await;
         }

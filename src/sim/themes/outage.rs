@@ -20,9 +20,10 @@ pub(super) async fn run(client: Client) {
     writer::write_some(world).await;
     stir_clients(world).await;
     world.tolerate_everything();
-    match sim::one_in(5) {
-        true => remove_replica_of_stopped_cluster(world).await,
-        false => crash(world).await,
+    if sim::one_in(5) {
+        remove_replica_of_stopped_cluster(world).await
+    } else {
+        crash(world).await
     }
     start_all(world).await;
 }
@@ -58,7 +59,8 @@ async fn crash(world: &World) {
 
 /// An operator removes the directory of a replica, and starts that node first.
 async fn remove_replica_of_stopped_cluster(world: &World) {
-    let (cluster, index) = (&world.cluster, sim::pick(&[0, 1, 2]));
+    let cluster = &world.cluster;
+    let index = sim::pick(&[0, 1, 2]);
     let stop = async |id| {
         sleep_ms(0..=200).await;
         cluster.node(id).stop().await;

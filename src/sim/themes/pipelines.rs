@@ -22,7 +22,9 @@ pub(super) async fn run(mut client: Client) {
         delay_ms_max: sim::pick(&[10, 40, 100]),
         ..Link::HEALTHY
     };
-    (world.cluster).set_links(&distant[..2], &[world.controller()], link);
+    world
+        .cluster
+        .set_links(&distant[..2], &[world.controller()], link);
     // A producer sends further batches only while a refusal is on its way.
     world.cluster.set_links_to_clients(link);
     for topic in ["first", "second"] {
@@ -99,8 +101,10 @@ async fn elect_before_response(client: &mut Client) {
 /// If librdkafka then finds a gap, it writes these batches again under a new epoch.
 async fn elect_before_commit(client: &mut Client) {
     const NAME: &str = "uncommitted";
-    let (world, mut producers) = (client.world.clone(), Vec::new());
-    let (cluster, controller) = (&world.cluster, world.controller());
+    let world = client.world.clone();
+    let mut producers = Vec::new();
+    let cluster = &world.cluster;
+    let controller = world.controller();
     let mut brokers = sim::shuffled(cluster.brokers());
     brokers.sort_by_key(|id| *id != controller);
     let [leader, successor, late] = [0, 1, 2].map(|at| brokers[at]);

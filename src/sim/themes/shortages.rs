@@ -75,7 +75,8 @@ struct Victim {
 impl Victim {
     async fn take_pipelined_batches(&self) {
         const NAME: &str = "pipelined";
-        let (mut client, mut producers) = (Client::new(&self.world), Vec::new());
+        let mut client = Client::new(&self.world);
+        let mut producers = Vec::new();
         for library in [Library::Librdkafka, Library::Java] {
             let mut producer = PipelinedProducer::start(&mut client, library, NAME).await;
             producer.large_key_bytes = LARGE_BYTES;
@@ -129,7 +130,8 @@ impl Victim {
 
     /// The checkpoints name topics, so the log start offset of one could apply to its successor.
     async fn create_deleted_topic_again(&self) {
-        let (mut topic, id) = (self.own_topic("reused").await, self.node.id());
+        let mut topic = self.own_topic("reused").await;
+        let id = self.node.id();
         topic.write(5, 1).await;
         admin::delete_records_before(&mut topic.client, id, 4).await;
         sleep_ms(3000..=4000).await;

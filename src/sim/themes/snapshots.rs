@@ -22,8 +22,10 @@ const RECOVERY_TIMEOUT: Duration = Duration::from_secs(30);
 
 pub(super) async fn run(mut client: Client) {
     let world = client.world.clone();
-    let (cluster, standbys) = (&world.cluster, world.standby_controllers());
-    let (leader, lagging) = (cluster.node(world.controller()), cluster.node(standbys[0]));
+    let cluster = &world.cluster;
+    let standbys = world.standby_controllers();
+    let leader = cluster.node(world.controller());
+    let lagging = cluster.node(standbys[0]);
     lagging.kill_or_stop().await;
     for _ in 0..CHANGES {
         admin::grow_metadata(&mut client, CHANGE_BYTES).await;

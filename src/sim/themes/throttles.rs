@@ -57,12 +57,11 @@ pub(super) async fn run(mut client: Client) {
 
 async fn time_a_move(client: &mut Client, sides: &[&str]) {
     let world = client.world.clone();
-    let (brokers, partitions) = (
-        sim::shuffled(world.cluster.brokers()),
-        sim::pick(&[1, 2, 3]),
-    );
+    let brokers = sim::shuffled(world.cluster.brokers());
+    let partitions = sim::pick(&[1, 2, 3]);
     // Several brokers share the rate of the only leader, or that of the only follower.
-    let (one, others) = (brokers[0], &brokers[1..=sim::pick(&[1, 3])]);
+    let one = brokers[0];
+    let others = &brokers[1..=sim::pick(&[1, 3])];
     let other = |index: i32| others[usize::try_from(index).unwrap() % others.len()];
     let path = |index| match sides {
         [FOLLOWER] => (other(index), one),
@@ -91,7 +90,8 @@ async fn time_a_move(client: &mut Client, sides: &[&str]) {
             set(client, &broker, side, "rate", Some(&rate)).await;
         }
     }
-    let (began, implied) = (sim::elapsed(), Duration::from_secs(seconds as u64));
+    let began = sim::elapsed();
+    let implied = Duration::from_secs(seconds as u64);
     info!(bytes, ?implied, ?sides, "timing a move");
     for index in 0..partitions {
         reassign(client, (BULK, index), Some(&[path(index).1])).await;
@@ -119,13 +119,15 @@ async fn time_a_move(client: &mut Client, sides: &[&str]) {
 
 /// Creates a partition on each of these brokers, with batches of random sizes. Returns their bytes.
 async fn fill_bulk_topic(client: &mut Client, sources: &[i32]) -> usize {
-    let (world, partitions) = (client.world.clone(), sources.len().try_into().unwrap());
+    let world = client.world.clone();
+    let partitions = sources.len().try_into().unwrap();
     let create = async |client: &mut Client| {
         admin::create_topic(client, BULK, partitions, 1).await;
         world.image().topics.topic_id(BULK)
     };
     client.retry(create).await;
-    let (topic, option) = (Resource::topic(BULK), ("internal.segment.bytes", "30000"));
+    let topic = Resource::topic(BULK);
+    let option = ("internal.segment.bytes", "30000");
     let enlarge = async |client: &mut Client| {
         admin::set_option(client, world.controller(), &topic, option).await
     };
@@ -154,20 +156,23 @@ async fn fill_bulk_topic(client: &mut Client, sources: &[i32]) -> usize {
 }
 
 async fn stop_and_release_a_move(client: &mut Client, sides: &[&str]) {
-    let (world, all) = (client.world.clone(), Resource::all_brokers());
+    let world = client.world.clone();
+    let all = Resource::all_brokers();
     for side in sides {
         set(client, &all, side, "rate", Some(sim::pick(&["0", "1"]))).await;
     }
     world.settle().await;
     let mut targets = Vec::new();
     for index in 0..PARTITIONS {
-        let (replicas, mut brokers) = (world.partition(index).replicas, world.cluster.brokers());
+        let replicas = world.partition(index).replicas;
+        let mut brokers = world.cluster.brokers();
         brokers.retain(|id| !replicas.contains(&NodeId(*id)));
         let target = [replicas[0].0, replicas[1].0, sim::pick(&brokers)];
         reassign(client, (TOPIC, index), Some(&target)).await;
         targets.push((index, target));
     }
-    let (began, acknowledged) = (sim::elapsed(), world.writes.borrow().len());
+    let began = sim::elapsed();
+    let acknowledged = world.writes.borrow().len();
     for _ in 0..5 {
         writer::write_some(&world).await;
         sleep_ms(0..=1000).await;
@@ -208,7 +213,8 @@ async fn stop_and_release_a_move(client: &mut Client, sides: &[&str]) {
 }
 
 async fn move_under_faults(client: &mut Client, sides: &[&str]) {
-    let (world, all) = (client.world.clone(), Resource::all_brokers());
+    let world = client.world.clone();
+    let all = Resource::all_brokers();
     let random_target = || sim::shuffled(world.cluster.brokers())[..REPLICATION_FACTOR].to_vec();
     world.tolerate_everything();
     for side in sides {

@@ -188,7 +188,8 @@ fn followers(topic: &TieredTopic) -> Vec<i32> {
 
 /// The leader of the list learns of a topic only after its first copies (rule 5).
 async fn create_unknown_topic(world: &Rc<World>) -> TieredTopic {
-    let (late, mut replicas) = (list_leader(world), sim::shuffled(world.cluster.brokers()));
+    let late = list_leader(world);
+    let mut replicas = sim::shuffled(world.cluster.brokers());
     replicas.sort_by_key(|id| *id == late);
     withhold_metadata(world, late, sim::one_in(2));
     let topic = TieredTopic::create(world, DOOMED_TOPIC, &replicas[..2]).await;
@@ -210,7 +211,8 @@ async fn create_unknown_topic(world: &Rc<World>) -> TieredTopic {
 
 /// A leader learns of a lower retention, but not that it is raised again under a successor (rule 3).
 async fn depose_leader(topic: &TieredTopic) {
-    let (world, id) = (&topic.world, topic.partition().leader.0);
+    let world = &topic.world;
+    let id = topic.partition().leader.0;
     let leader = world.cluster.node(id).process();
     keep_followers_from(world, id, !sim::one_in(4));
     topic.lower_retention().await;
@@ -301,7 +303,8 @@ async fn lose_acknowledgement(topic: &TieredTopic) {
     replicas.sort_by_key(|id| *id == list_leader(world));
     topic.placed().elect(&replicas).await;
     world.settle().await;
-    let (leader, lister) = (replicas[0], list_leader(world));
+    let leader = replicas[0];
+    let lister = list_leader(world);
     let image = world.image();
     let list = image.partition(REMOTE_LOG_METADATA_TOPIC, 0).unwrap();
     let mut others = list.replicas.iter().map(|it| it.0);
@@ -345,7 +348,8 @@ async fn change_owner(topic: &TieredTopic) {
 
 /// A follower with an empty disk skips the remote records, and then leads.
 async fn empty_follower(topic: &TieredTopic) {
-    let (world, mut replicas) = (&topic.world, followers(topic));
+    let world = &topic.world;
+    let mut replicas = followers(topic);
     let node = world.cluster.node(replicas[0]);
     replicas.push(topic.partition().leader.0);
     stir_clients(world).await;

@@ -80,7 +80,8 @@ async fn create_topics(client: &mut Client, is_synced: bool, segment_bytes: &str
     ];
     for (name, partitions) in topics {
         let create = async |client: &mut Client| {
-            let (topic, voter) = (Resource::topic(name), client.world.controller());
+            let topic = Resource::topic(name);
+            let voter = client.world.controller();
             admin::create_topic(client, name, partitions, replicas).await;
             let bytes = if name == TRANSACTIONAL_TOPIC {
                 segment_bytes
@@ -110,7 +111,8 @@ async fn start(producer: &mut Producer) {
 
 /// Runs transactions until the producer ends with the power, or until it fails or has outlasted that.
 async fn work(producer: &mut Producer, until_cut: Duration) {
-    let (cut, aborts_one_in) = (clock::now() + until_cut, sim::pick(&[2, 2, 1000]));
+    let cut = clock::now() + until_cut;
+    let aborts_one_in = sim::pick(&[2, 2, 1000]);
     let transactions = async {
         while clock::now() <= cut {
             producer.transact(!sim::one_in(aborts_one_in)).await?;

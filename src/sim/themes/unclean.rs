@@ -11,9 +11,10 @@ use barnabas_os::sim;
 
 pub(super) async fn run(mut client: Client) {
     writer::write_some(&client.world).await;
-    match sim::one_in(4) {
-        true => lose_only_replica(&mut client).await,
-        false => elect_stale_replica(&mut client).await,
+    if sim::one_in(4) {
+        lose_only_replica(&mut client).await
+    } else {
+        elect_stale_replica(&mut client).await
     }
 }
 
@@ -23,10 +24,8 @@ async fn elect_stale_replica(client: &mut Client) {
     let stale = world.cluster.node(others.pop().unwrap());
     let is_automatic = sim::one_in(2);
     if is_automatic {
-        let (topic, option) = (
-            Resource::topic(TOPIC),
-            ("unclean.leader.election.enable", "true"),
-        );
+        let topic = Resource::topic(TOPIC);
+        let option = ("unclean.leader.election.enable", "true");
         let enable = async |client: &mut Client| {
             admin::set_option(client, world.controller(), &topic, option).await
         };
@@ -63,7 +62,8 @@ async fn elect_stale_replica(client: &mut Client) {
 
 /// The final checks ask for the unclean election that brings the partition back.
 async fn lose_only_replica(client: &mut Client) {
-    let (world, name) = (client.world.clone(), format!("{NEW_TOPIC_PREFIX}single"));
+    let world = client.world.clone();
+    let name = format!("{NEW_TOPIC_PREFIX}single");
     let create = async |client: &mut Client| {
         admin::create_topic(client, &name, 1, 1).await;
         Some(

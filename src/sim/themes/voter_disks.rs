@@ -16,7 +16,8 @@ use barnabas_os::{clock, sim};
 pub(super) async fn interrupt_copy(mut client: Client) {
     let world = client.world.clone();
     world.tolerate_everything();
-    let (cluster, leader) = (&world.cluster, world.controller());
+    let cluster = &world.cluster;
+    let leader = world.controller();
     let mut stale = world.standby_controllers();
     let mut holders = stale.split_off(stale.len() / 2);
     let empty = cluster.node(holders.pop().unwrap());
@@ -80,7 +81,8 @@ async fn begun_copy(voter: &SimNode, leader: &SimNode) {
 pub(super) async fn meet_deposed_leader(mut client: Client) {
     let world = client.world.clone();
     world.tolerate_everything();
-    let (cluster, deposed) = (&world.cluster, world.controller());
+    let cluster = &world.cluster;
+    let deposed = world.controller();
     let mut majority = world.standby_controllers();
     let mut minority = majority.split_off(majority.len() / 2 + 1);
     minority.push(deposed);
@@ -134,9 +136,10 @@ pub(super) async fn lose_majority(mut client: Client) {
     }
     sleep_ms(0..=2000).await;
     lost.iter().for_each(|id| cluster.node(*id).kill());
-    match copy.is_some() || sim::one_in(2) {
-        true => intact.iter().for_each(|id| cluster.node(*id).kill()),
-        false => cluster.set_links(&intact, &lost, Link::CUT),
+    if copy.is_some() || sim::one_in(2) {
+        intact.iter().for_each(|id| cluster.node(*id).kill())
+    } else {
+        cluster.set_links(&intact, &lost, Link::CUT)
     }
     for id in &lost {
         world.loses_records(*id);

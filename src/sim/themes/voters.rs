@@ -52,7 +52,8 @@ pub(super) async fn run(mut client: Client) {
         );
     }
     for _ in 0..3 + sim::below(4) {
-        let (voters, observers) = (voter_ids(&world), observer_ids(&world));
+        let voters = voter_ids(&world);
+        let observers = observer_ids(&world);
         match sim::below(8) {
             0 if voters.len() >= 3 => replace_disk(&world, sim::pick(&voters)).await,
             1 => move_and_return(&world, sim::pick(&voters)).await,
@@ -99,7 +100,8 @@ fn voter_ids(world: &World) -> Vec<i32> {
 }
 
 fn observer_ids(world: &World) -> Vec<i32> {
-    let (mut ids, voters) = (world.cluster.controllers(), voter_ids(world));
+    let mut ids = world.cluster.controllers();
+    let voters = voter_ids(world);
     ids.retain(|id| !voters.contains(id));
     ids
 }
@@ -136,9 +138,10 @@ async fn complete(world: &Rc<World>, change: Change) {
 
 async fn request(client: &mut Client, change: Change) -> Option<()> {
     let world = client.world.clone();
-    let target = match world.cluster.brokers().is_empty() || sim::one_in(2) {
-        true => (sim::pick(&world.cluster.controllers()), CONTROLLER_PORT),
-        false => (client.any_broker(), BROKER_PORT),
+    let target = if world.cluster.brokers().is_empty() || sim::one_in(2) {
+        (sim::pick(&world.cluster.controllers()), CONTROLLER_PORT)
+    } else {
+        (client.any_broker(), BROKER_PORT)
     };
     let code = match change {
         Change::Add(id, directory) => {
