@@ -114,9 +114,10 @@ fn without_newer_apis(output: &str) -> String {
         let newer = NEWER_VERSIONS.iter().find(|it| it.0 == key);
         let range = newer.and_then(|(_, theirs, ours)| {
             let (min, _) = versions.split_once(&format!(" to {ours} [usable: "))?;
-            Some(match min == theirs.to_string() {
-                true => format!("{min} [usable: {theirs}]"),
-                false => format!("{min} to {theirs} [usable: {theirs}]"),
+            Some(if min == theirs.to_string() {
+                format!("{min} [usable: {theirs}]")
+            } else {
+                format!("{min} to {theirs} [usable: {theirs}]")
             })
         });
         if let Some(range) = range {

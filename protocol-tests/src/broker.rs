@@ -244,7 +244,8 @@ impl Broker {
 
     /// Runs this release of Apache Kafka on this directory from the next start on.
     pub fn switch_to_kafka(&mut self, release: KafkaRelease) {
-        (self.kind, self.release) = (BrokerKind::ApacheKafka, release);
+        self.kind = BrokerKind::ApacheKafka;
+        self.release = release;
     }
 
     /// Runs this binary of Barnabas from the next start on.
@@ -374,7 +375,8 @@ impl Broker {
     }
 
     fn single_node_properties(&self) -> String {
-        let (port, controller) = (self.port, self.controller_port);
+        let port = self.port;
+        let controller = self.controller_port;
         let mut text = format!(
             "process.roles=broker,controller\nnode.id=1\nlog.dirs={}\n",
             self.log_dir().display()
@@ -583,7 +585,8 @@ impl Broker {
 impl Drop for Broker {
     fn drop(&mut self) {
         if std::thread::panicking() {
-            let (address, output) = (self.bootstrap(), self.last_output());
+            let address = self.bootstrap();
+            let output = self.last_output();
             eprintln!("--- last output of the broker at {address} ---\n{output}\n---");
         }
     }

@@ -66,7 +66,8 @@ pub fn cost_of_produce(broker: &mut Broker, topic: &str) -> ExecutionCounts {
     let partition = 0;
     let target = vec![TopicIdPartition { topic, partition }];
     let mut load = ProduceLoad::new(broker.port(), target, Batch::new(1024, 1));
-    (load.depth, load.requests) = (16, REQUESTS);
+    load.depth = 16;
+    load.requests = REQUESTS;
     let counts = count_warm_run(broker, || produce::run(&load).map(drop)).expect("the load runs");
     counts.per_request(REQUESTS)
 }

@@ -75,9 +75,10 @@ impl NewCertificate<'_> {
             command.args(words.split_whitespace()).args(last);
             run("openssl", command.current_dir(directory), b"", LIMIT).expect_success();
         };
-        let key = match directory.join(format!("{name}.key")).exists() {
-            true => "-key",
-            false => "-newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -keyout",
+        let key = if directory.join(format!("{name}.key")).exists() {
+            "-key"
+        } else {
+            "-newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -keyout"
         };
         let subject = format!("/O=Protocol tests/CN={}", self.common_name);
         let request = format!("req -new {key} {name}.key -out {name}.csr -subj");

@@ -53,7 +53,8 @@ impl CheckedLoad {
         }
         let running = cluster.running_brokers().into_iter();
         let addresses: Vec<_> = running.map(|id| cluster.node(id).bootstrap()).collect();
-        let (bootstrap, partitions) = (addresses.join(","), PARTITIONS.to_string());
+        let bootstrap = addresses.join(",");
+        let partitions = PARTITIONS.to_string();
         let [java, librdkafka, franz_go] = TOPICS;
         let java = start_java_source_at("CheckedLoad.java", &bootstrap, &[java, &partitions]);
         // Java compiles its program first, which takes much longer beside the load of the others.
@@ -160,7 +161,8 @@ fn errors_of(topic: &str, client: &RunningProgram) -> Vec<String> {
 fn numbers(topic: &str, lines: &[String], event: &str) -> BTreeSet<u64> {
     let number = |line: &String| {
         let (place, number) = line.strip_prefix(event)?.rsplit_once(' ')?;
-        let (number, partitions) = (number.parse::<u64>().ok()?, u64::from(PARTITIONS));
+        let number = number.parse::<u64>().ok()?;
+        let partitions = u64::from(PARTITIONS);
         let expected = format!("{} {}", number % partitions, number / partitions);
         // librdkafka has no offsets for a batch that only the response to a later one has confirmed.
         if event != "acked " || place != format!("{} None", number % partitions) {

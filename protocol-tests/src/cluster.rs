@@ -324,12 +324,16 @@ impl Cluster {
         });
         let mut options = Vec::new();
         if self.discovery == Discovery::InitialControllers && self.controllers().contains(&id) {
-            options = match self.first_voters().contains(&id) {
-                true => vec!["--initial-controllers", &voters],
-                false => vec!["--no-initial-controllers"],
+            options = if self.first_voters().contains(&id) {
+                vec!["--initial-controllers", &voters]
+            } else {
+                vec!["--no-initial-controllers"]
             };
         }
-        let has_barnabas = (self.nodes.iter()).any(|it| it.broker.kind() == BrokerKind::Barnabas);
+        let has_barnabas = self
+            .nodes
+            .iter()
+            .any(|it| it.broker.kind() == BrokerKind::Barnabas);
         match node.kind() {
             // All nodes get the levels with which Barnabas formats itself.
             BrokerKind::ApacheKafka if node.release != KafkaRelease::V4_1 && has_barnabas => {
@@ -558,9 +562,10 @@ impl Cluster {
         let request = DescribeQuorumRequest::default().with_topics(vec![topic]);
         let ask = |id: i32| {
             // Brokers forward the request, which reaches controllers with TLS as well.
-            let address = match self.has_tls_between_nodes {
-                true => self.node(id).bootstrap(),
-                false => self.node(id).controller_address(),
+            let address = if self.has_tls_between_nodes {
+                self.node(id).bootstrap()
+            } else {
+                self.node(id).controller_address()
             };
             let mut connection = Connection::try_open(&address, RESPONSE_LIMIT).ok()?;
             let mut response = connection.try_call(0, &request).ok()?;

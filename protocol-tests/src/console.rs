@@ -116,7 +116,8 @@ impl Console {
     /// Searches from the position of `seek` to the end. Returns the records.
     #[track_caller]
     pub fn search(&self, seek: Value, filter: &Value, limit: usize) -> Vec<Value> {
-        let (topic, mut records) = (seek["topic"].clone(), Vec::new());
+        let topic = seek["topic"].clone();
+        let mut records = Vec::new();
         let mut cursor = self.call("seek", seek)["cursor"].take();
         wait_until_done(|| {
             let arguments =

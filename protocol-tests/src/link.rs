@@ -213,7 +213,8 @@ impl Shared {
         let server = TcpStream::connect(target).inspect_err(|_| reset(&client))?;
         client.set_nodelay(true)?;
         server.set_nodelay(true)?;
-        let (client, server) = (Arc::new(client), Arc::new(server));
+        let client = Arc::new(client);
+        let server = Arc::new(server);
         {
             let mut state = self.state();
             let connection = OpenConnection {

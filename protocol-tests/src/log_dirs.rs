@@ -90,9 +90,12 @@ pub fn names_in(directory: &Path) -> Vec<String> {
 /// The files in a directory and those below it, sorted.
 pub fn files_below(directory: &Path) -> Vec<PathBuf> {
     let paths = paths_in(directory).into_iter();
-    let files = paths.flat_map(|path| match path.is_dir() {
-        true => files_below(&path),
-        false => vec![path],
+    let files = paths.flat_map(|path| {
+        if path.is_dir() {
+            files_below(&path)
+        } else {
+            vec![path]
+        }
     });
     files.collect()
 }
@@ -215,7 +218,8 @@ impl FailingDisk {
     }
 
     fn attach(&self) {
-        let (image, options) = (self.backing.0.join("ext4"), "loop,noinit_itable");
+        let image = self.backing.0.join("ext4");
+        let options = "loop,noinit_itable";
         run_as_root(&["mount", "-o", options, utf8(&image), utf8(&self.path)]);
     }
 }
@@ -240,9 +244,10 @@ pub(crate) fn succeeds_as_root(words: &[&str]) -> bool {
 pub(crate) fn command_as_root(words: &[&str]) -> Command {
     crate::permission::require_foreign(words[0]);
     let is_root = fs::metadata("/proc/self").unwrap().uid() == 0;
-    let words = match is_root {
-        true => words.to_vec(),
-        false => [&["sudo", "-n"], words].concat(),
+    let words = if is_root {
+        words.to_vec()
+    } else {
+        [&["sudo", "-n"], words].concat()
     };
     let mut command = Command::new(words[0]);
     command.args(&words[1..]);

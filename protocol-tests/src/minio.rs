@@ -32,7 +32,8 @@ impl Minio {
     /// Returns nothing if MinIO is not installed.
     pub fn start() -> Option<Self> {
         let binary = Some(tools_dir().join("minio/bin/minio")).filter(|it| it.exists())?;
-        let (directory, port) = (tempfile::tempdir().unwrap(), free_port());
+        let directory = tempfile::tempdir().unwrap();
+        let port = free_port();
         let data = directory.path().join("data");
         fs::create_dir_all(data.join("tier")).unwrap();
         let mut command = Command::new(binary);

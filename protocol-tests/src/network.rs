@@ -50,7 +50,8 @@ impl Network {
             RunningProgram::start("unshare", Command::new("unshare").args(["--net", "cat"]));
         holder.write_line("ready");
         holder.wait_for_line(0, |line| line == "ready", LIMIT);
-        let (pid, address) = (holder.pid(), address(id));
+        let pid = holder.pid();
+        let address = address(id);
         let namespace = format!("--net=/proc/{pid}/ns/net");
         ip(&format!(
             "link add node{id} type veth peer name eth0 netns {pid}\n\

@@ -75,7 +75,9 @@ impl Page {
 
     /// The first code in the running text that begins with these words.
     pub fn inline_code(self, start: &str) -> &'static str {
-        let (at, _) = (self.0.match_indices(start))
+        let (at, _) = self
+            .0
+            .match_indices(start)
             .find(|(at, _)| self.0[..*at].ends_with('`'))
             .expect(start);
         self.0[at..].split('`').next().expect(start)

@@ -104,7 +104,8 @@ impl RunningProgram {
         if std::env::var_os(PAUSES).is_some() {
             signals.start_pauses();
         }
-        let (watcher, watched) = (Arc::clone(&printed), signals.clone());
+        let watcher = Arc::clone(&printed);
+        let watched = signals.clone();
         thread::spawn(move || {
             let exit = child.wait().expect("a child can be waited for");
             watched.mark_ended();
@@ -186,7 +187,8 @@ impl RunningProgram {
             state.exit.filter(|_| state.open_streams == 0)
         });
         exit.unwrap_or_else(|| {
-            let (name, output) = (&self.name, self.last_output());
+            let name = &self.name;
+            let output = self.last_output();
             wait_ran_out(format!(
                 "{name} did not end within {limit:?}; its output:\n{output}"
             ))

@@ -122,7 +122,9 @@ impl Prometheus {
             last.retain(|it| !is_about_this_machine(&it["labels"]));
             // A pending alert counts too, since it would fire in a longer test.
             last.len() == expected.len()
-                && (expected.iter()).all(|wanted| last.iter().any(|it| is_firing(it, *wanted)))
+                && expected
+                    .iter()
+                    .all(|wanted| last.iter().any(|it| is_firing(it, *wanted)))
         });
         assert!(is_found, "{expected:?} should fire: {:#}", json!(last));
     }
@@ -225,7 +227,8 @@ fn repeat_until(mut condition: impl FnMut() -> bool) -> bool {
 }
 
 fn is_firing(alert: &Value, (name, part_of_summary): (&str, &str)) -> bool {
-    let (labels, summary) = (&alert["labels"], &alert["annotations"]["summary"]);
+    let labels = &alert["labels"];
+    let summary = &alert["annotations"]["summary"];
     alert["state"] == "firing"
         && labels["alertname"] == name
         && labels["job"].as_str().is_none_or(|job| job == JOB)

@@ -38,13 +38,15 @@ impl Cluster {
         let addresses: Vec<_> = self.brokers().into_iter().map(own_address).collect();
         let mut link = None;
         for (id, address) in self.brokers().into_iter().zip(addresses) {
-            let advertised = match id == leader {
-                true => link.insert(Link::to(&address)).address(),
-                false => address.clone(),
+            let advertised = if id == leader {
+                link.insert(Link::to(&address)).address()
+            } else {
+                address.clone()
             };
             let node = self.node_mut(id);
             let listeners = |peers| format!("PLAINTEXT://{},PEERS://{peers}", node.bootstrap());
-            let (bound, advertised) = (listeners(address), listeners(advertised));
+            let bound = listeners(address);
+            let advertised = listeners(advertised);
             node.set_option("listeners", &bound);
             node.set_option("advertised.listeners", &advertised);
             node.set_option("inter.broker.listener.name", "PEERS");

@@ -68,7 +68,8 @@ impl RecordingProxy {
             exchanges: Exchanges::default(),
             stopped: Arc::new(AtomicBool::new(false)),
         };
-        let (exchanges, stopped) = (proxy.exchanges.clone(), proxy.stopped.clone());
+        let exchanges = proxy.exchanges.clone();
+        let stopped = proxy.stopped.clone();
         thread::spawn(move || {
             for (number, client) in listener.incoming().enumerate() {
                 if stopped.load(Ordering::Acquire) {
@@ -114,7 +115,9 @@ fn forward_connection(
     let server = TcpStream::connect(("127.0.0.1", broker_port))?;
     client.set_nodelay(true)?;
     server.set_nodelay(true)?;
-    let (from, to, recorded) = (client.try_clone()?, server.try_clone()?, exchanges.clone());
+    let from = client.try_clone()?;
+    let to = server.try_clone()?;
+    let recorded = exchanges.clone();
     thread::spawn(move || {
         forward_frames(from, to, |frame| {
             lock(&recorded).push(Exchange {

@@ -95,7 +95,8 @@ impl Cluster {
             let request = list_offsets(topic, 0, timestamp).with_replica_id(DEBUGGING_REPLICA);
             Some(self.try_call(id, 7, &request)?.topics[0].partitions[0].offset)
         };
-        let (start, log_end_offset) = (offset(-2)?, offset(-1)?);
+        let start = offset(-2)?;
+        let log_end_offset = offset(-1)?;
         let request = fetch(topic, start).with_replica_id(DEBUGGING_REPLICA);
         let response = self.try_call(id, 12, &request.with_max_wait_ms(0))?;
         let row = &response.responses[0].partitions[0];

@@ -413,7 +413,9 @@ pub fn start_offset_and_lag(
     }
     // The id of the topic, the count of partitions and the number of the first follow its name.
     let mut row = &response[after_string(&response, topics + 1) + 16 + 1 + 4..];
-    let (start_offset, _leader_epoch, lag) = (row.get_i64(), row.get_i32(), row.get_i64());
+    let start_offset = row.get_i64();
+    let _leader_epoch = row.get_i32();
+    let lag = row.get_i64();
     (row.get_i16() == 0).then_some((start_offset, lag))
 }
 

@@ -33,9 +33,10 @@ impl Display for ToolCall {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(formatter, "{}", self.tool)?;
         for argument in &self.arguments {
-            match argument.is_empty() || argument.contains(' ') {
-                true => write!(formatter, " '{argument}'")?,
-                false => write!(formatter, " {argument}")?,
+            if argument.is_empty() || argument.contains(' ') {
+                write!(formatter, " '{argument}'")?
+            } else {
+                write!(formatter, " {argument}")?
             }
         }
         if !self.input.is_empty() {
@@ -123,9 +124,10 @@ impl StockTools {
 
     #[track_caller]
     fn send(&mut self, broker: &Broker, call: &ToolCall) -> ToolOutput {
-        let tool = match call.tool.starts_with('@') {
-            true => call.tool.as_str(),
-            false => tool_class(&call.tool),
+        let tool = if call.tool.starts_with('@') {
+            call.tool.as_str()
+        } else {
+            tool_class(&call.tool)
         };
         let mut fields = [tool, &broker.bootstrap(), &call.input]
             .map(escape)

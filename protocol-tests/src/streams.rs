@@ -45,7 +45,9 @@ fn join_with(
     // The broker chooses the numbers of partitions and replicas.
     let changelog = |name: &&str| [&short_string(name)[..], &[0; 6], &[EMPTY, END]].concat();
     let changelog_count = u8::try_from(changelogs.len() + 1).expect("the list is short");
-    let (is_present, is_absent, one_element) = (1, 0xff, 2);
+    let is_present = 1;
+    let is_absent = 0xff;
+    let one_element = 2;
     let subtopology = |id: u8| {
         [
             &short_string(&id.to_string())[..],
@@ -109,7 +111,8 @@ fn heartbeat(coordinator: &mut Connection, request: &[u8]) -> i16 {
 /// Returns the body of the response to StreamsGroupDescribe: epochs, topology, members and tasks.
 #[track_caller]
 pub fn describe(coordinator: &mut Connection, group: &str) -> Vec<u8> {
-    let (one_element, without_operations) = (2, 0);
+    let one_element = 2;
+    let without_operations = 0;
     let request = [
         &[one_element][..],
         &short_string(group),

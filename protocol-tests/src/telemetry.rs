@@ -65,7 +65,8 @@ fn point(attributes: &[(&str, &str)], value: f64) -> Vec<u8> {
 
 /// A field of Protocol Buffers that has a length.
 fn field(number: u8, contents: &[u8]) -> Vec<u8> {
-    let (mut out, mut length) = (vec![number << 3 | 2], contents.len());
+    let mut out = vec![number << 3 | 2];
+    let mut length = contents.len();
     while length >= 0x80 {
         out.push(length.to_le_bytes()[0] | 0x80);
         length >>= 7;

@@ -83,10 +83,8 @@ pub fn assert_same_bytes(got: &[u8], expected: &[u8], description: &str) {
     }
     let at = got.iter().zip(expected).take_while(|(a, b)| a == b).count();
     let near = |side: &[u8]| {
-        let (from, to) = (
-            at.saturating_sub(60).min(side.len()),
-            (at + 60).min(side.len()),
-        );
+        let from = at.saturating_sub(60).min(side.len());
+        let to = (at + 60).min(side.len());
         String::from_utf8_lossy(&side[from..to]).into_owned()
     };
     panic!(

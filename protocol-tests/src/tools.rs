@@ -19,7 +19,8 @@ pub fn kcat_with_input(broker: &Broker, arguments: &[&str], input: &[u8]) -> Out
     command.args(["-b", &broker.bootstrap()]).args(arguments);
     if !broker.client_variables().is_empty() {
         let file = |name: &str| broker.tls_directory().join(name).display().to_string();
-        let (authority, own) = (file("ca.pem"), file("client.pem"));
+        let authority = file("ca.pem");
+        let own = file("client.pem");
         command.args(["-X", "security.protocol=ssl"]);
         command.args(["-X", &format!("ssl.ca.location={authority}")]);
         command.args(["-X", &format!("ssl.certificate.location={own}")]);

@@ -135,7 +135,8 @@ impl TransactionalProducer {
         let mut request = produce(topic, -1, &[]);
         request.transactional_id = Some(self.transactional_id.clone());
         let data = &mut request.topic_data[0].partition_data[0];
-        (data.index, data.records) = (partition, Some(encode_batch(&[record])));
+        data.index = partition;
+        data.records = Some(encode_batch(&[record]));
         call_ok(client, self.api_version(12), &request, |it| {
             it.responses[0].partition_responses[0].error_code
         });
@@ -192,7 +193,8 @@ impl TransactionalProducer {
         let request = self.end_request(commit);
         let response = call_ok(client, self.api_version(5), &request, |it| it.error_code);
         if self.version == TransactionVersion::V2 {
-            (self.id, self.epoch) = (response.producer_id, response.producer_epoch);
+            self.id = response.producer_id;
+            self.epoch = response.producer_epoch;
             self.sequences.clear();
         }
     }
@@ -288,7 +290,8 @@ pub fn read_committed(client: &mut Connection, topic: &str, partition: i32) -> C
     let row = response.responses[0].partitions.remove(0);
     let aborted = row.aborted_transactions.unwrap_or_default();
     let batches = RecordBatchDecoder::decode_all(&mut row.records.unwrap_or_default());
-    let (mut values, mut aborting) = (Vec::new(), BTreeSet::new());
+    let mut values = Vec::new();
+    let mut aborting = BTreeSet::new();
     for record in batches
         .expect("whole batches")
         .into_iter()

@@ -17,7 +17,8 @@ struct Entry {
 impl Transcript {
     /// Appends a step. With `PROTOCOL_TESTS_SHOW`, it is also printed.
     pub fn push(&mut self, step: impl Into<String>, output: impl Into<String>) {
-        let (step, output) = (step.into(), output.into());
+        let step = step.into();
+        let output = output.into();
         if std::env::var_os("PROTOCOL_TESTS_SHOW").is_some() {
             println!("{step}\n{output}");
         }
@@ -49,7 +50,8 @@ impl Transcript {
         let pairs = self.entries.iter().zip(&kafka.entries);
         let differing = pairs.filter(|(ours, theirs)| ours != theirs);
         let differences: Vec<_> = differing.map(describe_difference).collect();
-        let (count, all) = (differences.len(), self.entries.len());
+        let count = differences.len();
+        let all = self.entries.len();
         assert!(
             count == 0,
             "{count} of {all} steps differ\n{}",

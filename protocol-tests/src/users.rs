@@ -16,7 +16,8 @@ const ITERATIONS: NonZeroU32 = NonZeroU32::new(4096).unwrap();
 /// Creates a user of SCRAM-SHA-256, and waits until all running brokers have it.
 #[track_caller]
 pub fn create_user(client: &mut Connection, name: &str, password: &str) {
-    let (salt, mut salted) = (vec![1; 16], vec![0; 32]);
+    let salt = vec![1; 16];
+    let mut salted = vec![0; 32];
     derive(
         PBKDF2_HMAC_SHA256,
         ITERATIONS,

@@ -17,7 +17,8 @@ const INTERVAL_MAX: Duration = Duration::from_millis(50);
 /// the test itself cannot hide the event.
 #[expect(clippy::disallowed_methods, reason = "all tests poll through this")]
 pub fn poll<T>(limit: Duration, mut find: impl FnMut() -> Option<T>) -> Option<T> {
-    let (end, mut interval) = (Instant::now() + limit, INTERVAL_MIN);
+    let end = Instant::now() + limit;
+    let mut interval = INTERVAL_MIN;
     loop {
         let is_last = Instant::now() > end;
         let found = find();
@@ -50,7 +51,8 @@ mod tests {
 
     #[test]
     fn an_attempt_that_outlasts_the_limit_is_followed_by_one_more() {
-        let (limit, mut attempts) = (Duration::from_millis(500), Vec::new());
+        let limit = Duration::from_millis(500);
+        let mut attempts = Vec::new();
         let began = Instant::now();
         let found = poll(limit, || {
             attempts.push(began.elapsed());

@@ -197,13 +197,14 @@ impl Connection {
         assert!(length < 1 << 30, "a frame of {length} bytes");
         // Zeroing the frame first would take CPU time from a broker whose rate is measured.
         let mut frame = Vec::with_capacity(length);
-        match (&mut self.stream)
+        if (&mut self.stream)
             .take(length as u64)
             .read_to_end(&mut frame)?
             == length
         {
-            true => Ok(Some(frame.into())),
-            false => Err(ErrorKind::UnexpectedEof.into()),
+            Ok(Some(frame.into()))
+        } else {
+            Err(ErrorKind::UnexpectedEof.into())
         }
     }
 
@@ -467,7 +468,8 @@ pub fn fetch(topic: &str, offset: i64) -> FetchRequest {
 }
 
 fn offset_after_last_batch(batches: &[u8]) -> Option<i64> {
-    let (mut rest, mut next) = (batches, None);
+    let mut rest = batches;
+    let mut next = None;
     while let (Some(base), Some(length), Some(last)) =
         (rest.get(..8), rest.get(8..12), rest.get(23..27))
     {
@@ -507,7 +509,8 @@ pub fn commit_request(group: &str, topic: &str, offset: i64) -> OffsetCommitRequ
 pub fn commit_partitions(group: &str, topic: &str, count: i32) -> OffsetCommitRequest {
     let mut request = commit_request(group, topic, 1);
     let one = request.topics[0].partitions.remove(0);
-    (request.topics[0].partitions)
+    request.topics[0]
+        .partitions
         .extend((0..count).map(|it| one.clone().with_partition_index(it)));
     request
 }

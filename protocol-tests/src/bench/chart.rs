@@ -22,13 +22,15 @@ struct Axis {
 impl Axis {
     /// Creates an axis between powers of ten that contains all values.
     fn for_values(values: impl Iterator<Item = f64>, length: f64) -> Self {
-        let (mut low, mut high) = (f64::MAX, f64::MIN);
+        let mut low = f64::MAX;
+        let mut high = f64::MIN;
         for value in values.filter(|value| *value > 0.0) {
             low = low.min(value);
             high = high.max(value);
         }
         if low > high {
-            (low, high) = (0.1, 10.0);
+            low = 0.1;
+            high = 10.0;
         }
         Self {
             low: 10_f64.powf(low.log10().floor()),
@@ -64,10 +66,8 @@ pub fn cost_chart(rows: &[Row]) -> String {
         draw_text(&mut body, x, bottom + 18.0, "middle", &tick_label(tick));
     }
     for (at, row) in rows.iter().enumerate() {
-        let (x, y) = (
-            LABELS + axis.position_of(ratio(row)),
-            TOP + ROW * (at as f64 + 0.5),
-        );
+        let x = LABELS + axis.position_of(ratio(row));
+        let y = TOP + ROW * (at as f64 + 0.5);
         draw_text(&mut body, LABELS - 12.0, y + 4.0, "end", row.title);
         let _ = writeln!(
             body,

@@ -391,7 +391,8 @@ impl Contestant {
     }
 
     fn write_config(&self) -> io::Result<String> {
-        let (port, controller) = (self.port, self.controller_port);
+        let port = self.port;
+        let controller = self.controller_port;
         let mut lines = format!(
             "process.roles=broker,controller\n\
              node.id=1\n\

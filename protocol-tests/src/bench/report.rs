@@ -107,7 +107,8 @@ impl<'a> CellReport<'a> {
     }
 
     fn goal_text(&self, figure: &Figure) -> String {
-        let (barnabas, key) = (ContestantKind::Barnabas, figure.key);
+        let barnabas = ContestantKind::Barnabas;
+        let key = figure.key;
         match figure.goal {
             None => String::new(),
             Some(Goal::AtMost(most)) => {

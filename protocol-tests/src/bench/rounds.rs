@@ -98,7 +98,8 @@ impl fmt::Display for StoredSample {
         for (key, figure) in &self.figures {
             write!(out, " {key} {figure:.3},")?;
         }
-        let (others, steal) = (self.noise.others * 100.0, self.noise.steal * 100.0);
+        let others = self.noise.others * 100.0;
+        let steal = self.noise.steal * 100.0;
         write!(out, " others {others:.0} %, steal {steal:.1} %")
     }
 }

@@ -77,7 +77,8 @@ pub struct Row {
 
 /// Returns the rows that both brokers have calm samples for, and the cells of the others.
 pub fn rows(reports: &[CellReport<'_>]) -> (Vec<Row>, Vec<&'static str>) {
-    let (mut found, mut missing) = (Vec::new(), Vec::new());
+    let mut found = Vec::new();
+    let mut missing = Vec::new();
     for (cell, key, title) in ROWS {
         let report = reports
             .iter()

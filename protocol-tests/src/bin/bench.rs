@@ -120,7 +120,10 @@ fn parse_options(options: &[&str]) -> io::Result<BenchmarkPlan> {
             "these contestants need --release FILE or --earlier FILE",
         ));
     }
-    let mut builds = (plan.contestants.iter()).filter_map(|kind| plan.programs.build_of(*kind));
+    let mut builds = plan
+        .contestants
+        .iter()
+        .filter_map(|kind| plan.programs.build_of(*kind));
     if let Some(missing) = builds.find(|path| !path.is_file()) {
         return Err(io::Error::other(format!(
             "{} is no file",
@@ -210,7 +213,8 @@ fn write_report(directory: &Path, pages: &[&str]) -> io::Result<()> {
     let reports = CellReport::for_all_cells(&samples);
     let description = fs::read_to_string(directory.join("machine.txt")).unwrap_or_default();
     let (rows, lacking) = summary::rows(&reports);
-    let (chart, table) = (chart::cost_chart(&rows), summary::table(&rows));
+    let chart = chart::cost_chart(&rows);
+    let table = summary::table(&rows);
     let all = report::results(&report::table(&reports), &description);
     fs::write(directory.join("README.md"), all)?;
     fs::write(directory.join(report::CHART_FILE), &chart)?;

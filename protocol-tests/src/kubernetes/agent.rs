@@ -32,7 +32,8 @@ struct State {
 impl Agent {
     pub(super) fn start(home: &Path) -> Self {
         let state = Arc::<State>::default();
-        let (shared, home) = (Arc::clone(&state), home.to_owned());
+        let shared = Arc::clone(&state);
+        let home = home.to_owned();
         let thread = Some(thread::spawn(move || shared.watch(&home)));
         Self { state, thread }
     }

@@ -86,7 +86,8 @@ pub fn expose_to_pods(server: String) -> String {
     let address = listener.local_addr().unwrap().to_string();
     thread::spawn(move || -> io::Result<()> {
         loop {
-            let (near, far) = (listener.accept()?.0, TcpStream::connect(&server)?);
+            let near = listener.accept()?.0;
+            let far = TcpStream::connect(&server)?;
             for (mut from, mut to) in [(near.try_clone()?, far.try_clone()?), (far, near)] {
                 to.set_nodelay(true)?;
                 thread::spawn(move || {

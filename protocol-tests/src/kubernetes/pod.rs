@@ -82,7 +82,8 @@ impl Pod {
         let program = RunningProgram::start_node(self.name(), &mut self.sandbox.start(container));
         let mut readiness = Probe::new(&container["readinessProbe"], false);
         let mut liveness = Probe::new(&container["livenessProbe"], true);
-        let (mut reported, earlier_lines) = (None, self.log.lock().unwrap().len());
+        let mut reported = None;
+        let earlier_lines = self.log.lock().unwrap().len();
         let copy_log = || {
             let mut log = self.log.lock().unwrap();
             let lines = program.lines_from(log.len() - earlier_lines);
@@ -178,7 +179,8 @@ impl<'a> Probe<'a> {
                 port["containerPort"]
             );
             if http::get(&address, text(&request["path"])).is_ok_and(|it| it.status < 400) {
-                (self.failures, self.is_passing) = (0, true);
+                self.failures = 0;
+                self.is_passing = true;
             } else {
                 self.failures += 1;
                 self.is_passing &= self.spec["failureThreshold"] != self.failures;

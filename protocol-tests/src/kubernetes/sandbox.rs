@@ -56,7 +56,8 @@ impl Sandbox {
     }
 
     pub(super) fn start(&self, container: &Value) -> Command {
-        let (mut command, variables) = (self.enter(container), self.variables(container));
+        let mut command = self.enter(container);
+        let variables = self.variables(container);
         let words = items(&container["command"]).chain(items(&container["args"]));
         command.args(words.map(|it| expand(text(it), &variables)));
         command

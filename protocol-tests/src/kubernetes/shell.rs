@@ -73,7 +73,8 @@ impl Shell {
 
     /// A simple command replaces the shell, and ends with this thread even if the test is killed.
     pub(super) fn command(&self, line: &str) -> Command {
-        let (tools, path) = (tools_dir(), std::env::var("PATH").unwrap());
+        let tools = tools_dir();
+        let path = std::env::var("PATH").unwrap();
         let mut command = Command::new("setpriv");
         command.args(["--pdeathsig=KILL", "bash", "-o", "pipefail", "-c", line]);
         command.current_dir(self.home()).env_clear();

@@ -63,7 +63,8 @@ impl Volumes {
     }
 
     fn project(&self, volume: &Value) {
-        let (path, files) = (self.path(volume), self.files(volume));
+        let path = self.path(volume);
+        let files = self.files(volume);
         if files
             .iter()
             .all(|(name, text)| fs::read_to_string(path.join(name)).is_ok_and(|it| it == *text))

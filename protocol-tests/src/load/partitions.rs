@@ -26,7 +26,8 @@ const BACKOFF: Duration = Duration::from_millis(20);
 /// Writes a record with `acks=all` to each partition, and retries after errors until each has
 /// acknowledged one. The node at `port` supplies the leaders.
 pub fn write_to_each(port: u16, targets: &[TopicIdPartition], limit: Duration) -> io::Result<()> {
-    let (end, batch) = (Instant::now() + limit, Batch::new(200, 1));
+    let end = Instant::now() + limit;
+    let batch = Batch::new(200, 1);
     let mut pending: HashSet<_> = targets.iter().copied().collect();
     loop {
         let leaders = group_by_leader(port, &pending, limit)?;
@@ -136,7 +137,8 @@ impl ManyClients {
 
     /// Lets each client write one batch to each partition. Clients begin at different partitions.
     pub fn write(&mut self) -> io::Result<LoadTotals> {
-        let (began, mut totals) = (Instant::now(), LoadTotals::default());
+        let began = Instant::now();
+        let mut totals = LoadTotals::default();
         for turn in 0..self.requests.len() {
             let requests = self.requests.iter().cycle().skip(turn);
             for (connection, (bytes, _)) in self.connections.iter_mut().zip(requests.clone()) {

@@ -45,7 +45,8 @@ impl ProduceLoad {
     }
 
     pub fn with_requests(mut self, requests: u64, in_flight: usize) -> Self {
-        (self.requests, self.depth) = (requests, in_flight);
+        self.requests = requests;
+        self.depth = in_flight;
         self
     }
 }

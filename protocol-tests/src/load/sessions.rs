@@ -18,13 +18,15 @@ const HEAD: usize = 4 + 5 + 4 + 2 + 4;
 /// Reads all partitions of one topic, each with `batches` batches, and begins again at their end. Each
 /// response has the same number of whole batches of every partition.
 pub fn run(load: &FetchLoad, batches: u64) -> io::Result<LoadTotals> {
-    let (began, mut done) = (Instant::now(), LoadTotals::default());
+    let began = Instant::now();
+    let mut done = LoadTotals::default();
     let mut stream = LoadStream::open(load.port, load.tls.as_ref())?;
     let records = usize::try_from(load.fetch_bytes).map_err(invalid)?;
     let each = records / load.targets.len();
     let step = (each / load.batch.bytes.len()) as u64;
     let mut request = full_request(load, each.try_into().map_err(invalid)?);
-    let (mut head, mut trash) = ([0; HEAD], vec![0; 2 * records]);
+    let mut head = [0; HEAD];
+    let mut trash = vec![0; 2 * records];
     while done.bytes < load.bytes {
         let offset = done.requests % (batches / step) * step * u64::from(load.batch.records);
         for partition in &mut request.topics[0].partitions {
@@ -33,8 +35,8 @@ pub fn run(load: &FetchLoad, batches: u64) -> io::Result<LoadTotals> {
         stream.write_all(&frame(FETCH_VERSION, 0, &request))?;
         stream.read_exact(&mut head)?;
         let mut left = 4 + usize::try_from(i32_at(&head, 0)).map_err(invalid)? - HEAD;
-        (request.session_id, request.session_epoch) =
-            (i32_at(&head, 15), request.session_epoch + 1);
+        request.session_id = i32_at(&head, 15);
+        request.session_epoch = request.session_epoch + 1;
         if i16_at(&head, 13) != 0 || request.session_id == 0 || left < records {
             return Err(invalid("a response lacks its session or some records"));
         }

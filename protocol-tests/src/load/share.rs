@@ -52,7 +52,8 @@ pub fn run(load: &ShareLoad) -> io::Result<LoadTotals> {
 /// Runs a producer beside the consumers, and returns the latencies from the intended send time of
 /// each batch until a consumer has it.
 pub fn run_tail(load: &ShareLoad, producer: &PacedLoad) -> io::Result<Histogram<u64>> {
-    let (epoch, accepted) = (Instant::now(), AtomicU64::new(0));
+    let epoch = Instant::now();
+    let accepted = AtomicU64::new(0);
     let warm_up = producer.warm_up * u64::from(load.batch.records);
     let consumer = || {
         let mut latencies = latency_histogram();
@@ -97,7 +98,8 @@ fn consume(
 ) -> io::Result<u64> {
     let mut connection = Connection::open_to_port(load.port);
     let mut request = first_request(load);
-    let (mut responses, mut held) = (0, 0);
+    let mut responses = 0;
+    let mut held = 0;
     let mut progress = (0, Instant::now());
     while progress.0 < load.records {
         let response = connection.try_call(1, &request)?;

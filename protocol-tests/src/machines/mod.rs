@@ -106,7 +106,8 @@ impl Machines {
         let node = machines.cluster.node_mut(1);
         fs::create_dir(node.log_dir()).unwrap();
         symlink(node.log_dir(), node.directory().join("barnabas-data")).unwrap();
-        let (directory, address) = (utf8(node.directory()), node.bootstrap());
+        let directory = utf8(node.directory());
+        let address = node.bootstrap();
         let start = format!("cd {directory} && KAFKA_LISTENERS=PLAINTEXT://{address} exec $0");
         node.run_under(&["sh", "-c", &start]);
         node.restart();
@@ -192,7 +193,10 @@ impl Machines {
     }
 
     fn list_controllers(&self, port: u16, entry: impl Fn(i32, String) -> String) -> String {
-        let entries = (self.controllers.iter()).map(|id| entry(*id, self.address(*id, port)));
+        let entries = self
+            .controllers
+            .iter()
+            .map(|id| entry(*id, self.address(*id, port)));
         entries.collect::<Vec<_>>().join(",")
     }
 
@@ -326,7 +330,8 @@ impl Machines {
         assert_ne!(command.output().trim(), "");
         self.cluster.wait_for("the repeated command succeeds", || {
             let repeated = self.start(id, line);
-            let (status, output) = (repeated.wait_for_exit(2 * LIMIT), repeated.output());
+            let status = repeated.wait_for_exit(2 * LIMIT);
+            let output = repeated.output();
             println!("the repeated command: {output}");
             let refusals = [
                 "is already part of the set of voters",
@@ -357,7 +362,8 @@ impl Machines {
     #[track_caller]
     pub fn ask_on(&self, id: i32, line: &str) -> String {
         let command = self.start(id, line);
-        let (status, output) = (command.wait_for_exit(2 * LIMIT), command.output());
+        let status = command.wait_for_exit(2 * LIMIT);
+        let output = command.output();
         // The voters do not change while one of them stalls for two seconds.
         let changes_voters = line.contains("add-controller") || line.contains("remove-controller");
         if changes_voters && !status.success() && output.contains("did not respond in time") {

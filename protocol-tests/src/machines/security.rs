@@ -76,7 +76,8 @@ impl Machines {
 
     fn log_in_as_administrator(&mut self) {
         let file = self.home().join("secrets/admin.properties");
-        (self.variables).insert("BARNABAS_COMMAND_CONFIG", utf8(&file).to_owned());
+        self.variables
+            .insert("BARNABAS_COMMAND_CONFIG", utf8(&file).to_owned());
         self.client_port = SECURE_PORT;
     }
 

@@ -166,7 +166,8 @@ pub(super) fn keep_served_apis(expected: &mut BTreeMap<String, Value>, served: &
             break;
         };
         let mut take = |field: &str| expected.remove(&path(field)).unwrap_or_default();
-        let (min, max) = (take("MinVersion"), take("MaxVersion"));
+        let min = take("MinVersion");
+        let max = take("MaxVersion");
         let is_served = key.as_i64().and_then(|key| key.try_into().ok());
         if is_served.is_some_and(|key: i16| served.contains(&key)) {
             let row = [("ApiKey", key), ("MinVersion", min), ("MaxVersion", max)];

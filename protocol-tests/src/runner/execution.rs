@@ -236,7 +236,8 @@ mod tests {
     #[test]
     fn tier_and_share_restrict_programs_unless_kafka_may_run() {
         let restrictions = |tier, share, has_kafka| {
-            let (directory, test) = (Path::new("/run"), Test::named("a"));
+            let directory = Path::new("/run");
+            let test = Test::named("a");
             let run = Run {
                 directory,
                 has_pauses: false,

@@ -65,7 +65,8 @@ impl TestResult {
     }
 
     fn times(&self) -> String {
-        let (wall, cpu) = (self.wall.as_secs_f64(), self.cpu.as_secs_f64());
+        let wall = self.wall.as_secs_f64();
+        let cpu = self.cpu.as_secs_f64();
         format!("{wall:6.1} s {cpu:6.1} s CPU ")
     }
 }
@@ -85,7 +86,8 @@ pub fn print_slowest(results: &mut [TestResult]) {
     results.sort_by_key(|result| Reverse(result.wall));
     println!("\n=== the slowest tests");
     for result in results.iter().take(SLOWEST_SHOWN) {
-        let (share, name) = (result.job.share.name(), &result.job.test.name);
+        let share = result.job.share.name();
+        let name = &result.job.test.name;
         println!("{} {share:5}  {name}", result.times());
     }
     let cpu: Duration = results.iter().map(|result| result.cpu).sum();
@@ -117,7 +119,8 @@ mod tests {
 
     impl TestResult {
         pub(in crate::runner) fn of(tier: Tier, outcome: Outcome, output: &str) -> Self {
-            let (test, share) = (Test::named("a"), Share::OneCore);
+            let test = Test::named("a");
+            let share = Share::OneCore;
             Self {
                 job: Job { test, tier, share },
                 outcome,

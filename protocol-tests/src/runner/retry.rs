@@ -40,7 +40,8 @@ mod tests {
     /// Returns the outcomes of failed tests, and the number of further runs.
     fn retried(failures: &[(Tier, &str)], second: &Outcome) -> (Vec<Outcome>, usize) {
         let failed = |(tier, output): &(Tier, &str)| TestResult::of(*tier, Failed, output);
-        let (mut results, mut runs) = (Vec::from_iter(failures.iter().map(failed)), 0);
+        let mut results = Vec::from_iter(failures.iter().map(failed));
+        let mut runs = 0;
         retry(&mut results, |job| {
             runs += 1;
             TestResult::of(job.tier, second.clone(), SLOW.1)

@@ -91,7 +91,8 @@ pub fn select<'a>(jobs: &'a [Job], tiers: &[Tier], words: &[&str]) -> Result<Vec
 }
 
 fn parse(table: &str) -> Result<Vec<Row>, String> {
-    let (mut rows, mut module) = (Vec::new(), "");
+    let mut rows = Vec::new();
+    let mut module = "";
     for line in table.lines() {
         let words = line.split_whitespace().take_while(|it| *it != "#");
         let (tier, share, name) = match words.collect::<Vec<_>>()[..] {

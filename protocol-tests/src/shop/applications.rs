@@ -183,9 +183,10 @@ pub(super) fn audit_at(at: &Addresses, journal: &Journal) -> String {
 
 fn addresses(machines: &Machines, nodes: &[i32]) -> Addresses {
     let authority = machines.home().join("secrets/ca.pem");
-    let (scheme, port, authority) = match machines.is_secured() {
-        true => ("https", machines.port_in(REGISTRY), utf8(&authority)),
-        false => ("http", OPEN_REGISTRY_PORT, ""),
+    let (scheme, port, authority) = if machines.is_secured() {
+        ("https", machines.port_in(REGISTRY), utf8(&authority))
+    } else {
+        ("http", OPEN_REGISTRY_PORT, "")
     };
     let url = |id: &i32| format!("{scheme}://{}", machines.address(*id, port));
     Addresses {

@@ -96,7 +96,8 @@ fn changed_schemas<'a>(
     let served: Vec<_> = served.filter_map(|it| it.split_once(' ')).collect();
     let mut faults = BTreeSet::new();
     for (id, registered) in &journal.schemas {
-        let (id, registered) = (id.to_string(), parse(registered));
+        let id = id.to_string();
+        let registered = parse(registered);
         let texts = Vec::from_iter(served.iter().filter(|it| it.0 == id).map(|it| it.1));
         if texts.is_empty() {
             faults.insert(format!("missing: schema {id}"));
@@ -115,7 +116,9 @@ pub(super) fn undelivered(acknowledged: &Journal, journal: &Journal) -> Vec<Stri
         ("dispatcher", "worker"),
     ];
     let of_pair = |(writer, reader)| {
-        let missing = (acknowledged.numbers(writer)).difference(journal.numbers(reader));
+        let missing = acknowledged
+            .numbers(writer)
+            .difference(journal.numbers(reader));
         missing.map(move |number| format!("missing: {reader} never got {number}"))
     };
     pairs.into_iter().flat_map(of_pair).collect()
@@ -123,7 +126,8 @@ pub(super) fn undelivered(acknowledged: &Journal, journal: &Journal) -> Vec<Stri
 
 impl fmt::Display for Report {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (faults, errors) = (self.faults.len(), self.errors.len());
+        let faults = self.faults.len();
+        let errors = self.errors.len();
         write!(
             out,
             "{} records, {faults} faults, {errors} errors, ",
@@ -140,7 +144,10 @@ impl fmt::Display for Report {
         let mut errors = self.errors.clone();
         errors.dedup();
         let lines = [&self.faults, &errors].map(|it| it.iter().take(PRINTED));
-        (lines.into_iter().flatten()).try_for_each(|line| write!(out, "\n  {line}"))
+        lines
+            .into_iter()
+            .flatten()
+            .try_for_each(|line| write!(out, "\n  {line}"))
     }
 }
 

@@ -60,7 +60,8 @@ impl Disasters {
         };
         declare(&shop.machines, "offers.yaml");
         let mut random = SeededRandom::with_printed_seed("disasters");
-        let (mut saved, mut offers) = (Journal::default(), Offers::default());
+        let mut saved = Journal::default();
+        let mut offers = Offers::default();
         for number in 1..=self.count {
             let start = Instant::now();
             let uptime = self
@@ -153,7 +154,8 @@ struct Offers {
 impl Offers {
     fn change(&mut self, machines: &Machines) {
         self.last += 1;
-        let (number, later) = (self.last, self.last + 10);
+        let number = self.last;
+        let later = self.last + 10;
         machines.ask(&format!(
             "printf '%s\\t%s\\n' kept-{number} on deleted-{later} on deleted-{number} null | \
              barnabas console-producer --topic offers \

@@ -58,7 +58,8 @@ pub fn without_syncs(cuts: usize) {
     let mut random = SeededRandom::with_printed_seed("power cuts");
     for number in 1..=cuts {
         let cut = Cut::choose(number, &mut random);
-        let (returning, is_total) = (&cut.nodes[..cut.returning], cut.nodes.len() == NODES.len());
+        let returning = &cut.nodes[..cut.returning];
+        let is_total = cut.nodes.len() == NODES.len();
         let shortest = |name| logs(&shop, &NODES, name).min_by_key(Vec::len).unwrap();
         let mut expected = WHOLE_LOGS.map(shortest);
         cut.happen(&mut shop, &mut random);

@@ -55,11 +55,13 @@ pub fn run(time: Duration) {
         return;
     };
     for topic in ["orders", "__consumer_offsets", "__transaction_state"] {
-        (shop.machines).ask(&format!(
+        shop.machines.ask(&format!(
             "barnabas configs --alter --topic {topic} --add-config segment.ms=30000"
         ));
     }
-    let (churn, start, mut samples) = (start_churn(&shop.machines), Instant::now(), Vec::new());
+    let churn = start_churn(&shop.machines);
+    let start = Instant::now();
+    let mut samples = Vec::new();
     let rounds = || churn.output().matches("round ").count();
     while start.elapsed() < time {
         pause(SAMPLE_INTERVAL);

@@ -121,7 +121,8 @@ fn back_up_metadata(shop: &mut Shop) {
 /// All nodes fail at once, and lose their metadata.
 fn restore_metadata(shop: &mut Shop) {
     back_up_metadata(shop);
-    let (nodes, id) = (shop.machines.running(), combined_nodes(shop)[0]);
+    let nodes = shop.machines.running();
+    let id = combined_nodes(shop)[0];
     shop.applications.wait_for_progress();
     fail_together(shop, &nodes);
     for node in &nodes {
@@ -159,7 +160,8 @@ fn restore_disks(shop: &mut Shop) {
 
 /// Two of three controllers lose their machines, with all the replicas on them.
 fn rebuild_quorum(shop: &mut Shop) {
-    let (nodes, survivor) = (shop.machines.running(), combined_nodes(shop)[0]);
+    let nodes = shop.machines.running();
+    let survivor = combined_nodes(shop)[0];
     let mut lost = voters(shop);
     lost.retain(|id| *id != survivor);
     fail_together(shop, &lost);

@@ -171,7 +171,8 @@ impl ColdReadTest {
         let over = AtomicBool::new(false);
         let bytes = AtomicU64::new(0);
         let pid = broker.process().pid();
-        let (cpu, began) = (cpu_time(pid)?, Instant::now());
+        let cpu = cpu_time(pid)?;
+        let began = Instant::now();
         let tail = thread::scope(|scope| {
             if reader == Reader::Consumer {
                 let fetches = FetchLoad {
@@ -182,7 +183,8 @@ impl ColdReadTest {
                     fetch_bytes: 4 << 20,
                     bytes: COLD,
                 };
-                let (over, bytes) = (&over, &bytes);
+                let over = &over;
+                let bytes = &bytes;
                 scope.spawn(move || {
                     while !over.load(Ordering::Relaxed) {
                         match consume::run_until(&fetches, over, None) {

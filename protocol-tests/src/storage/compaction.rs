@@ -47,7 +47,8 @@ pub fn run(size_gib: u64) -> io::Result<()> {
     pause(Duration::from_secs(2));
 
     let mut alone = latency_histogram();
-    let (cpu, began) = (cpu_time(pid)?, Instant::now());
+    let cpu = cpu_time(pid)?;
+    let began = Instant::now();
     for _ in 0..SAMPLES {
         let sample = measure_latency(broker.port(), hot)?;
         alone.add(sample).map_err(invalid)?;
@@ -58,7 +59,8 @@ pub fn run(size_gib: u64) -> io::Result<()> {
 
     reset_peak(pid)?;
     let printed = broker.process().lines().len();
-    let (cpu, began) = (cpu_time(pid)?, Instant::now());
+    let cpu = cpu_time(pid)?;
+    let began = Instant::now();
     let mut admin = Connection::open(&broker);
     topics::set_option(&mut admin, "keyed", "min.compaction.lag.ms", "0");
     let mut beside = latency_histogram();

@@ -28,7 +28,8 @@ pub fn describe(cluster: &Cluster) -> BTreeSet<String> {
     }
     // Static voters have no directory id, and are not stored.
     for voter in cluster.quorum().current_voters {
-        let (id, directory) = (voter.replica_id.0, voter.replica_directory_id);
+        let id = voter.replica_id.0;
+        let directory = voter.replica_directory_id;
         lines.extend((!directory.is_nil()).then(|| format!("voter {id} {directory}")));
     }
     for topic in TOPICS {
@@ -64,7 +65,8 @@ fn describe_metadata(cluster: &Cluster, id: i32) -> Vec<String> {
         let name = topic.name.unwrap().to_string();
         for partition in topic.partitions {
             let replicas: Vec<_> = partition.replica_nodes.iter().map(|it| it.0).collect();
-            let (index, topic_id) = (partition.partition_index, topic.topic_id);
+            let index = partition.partition_index;
+            let topic_id = topic.topic_id;
             lines.push(format!("partition {name} {index} {topic_id} {replicas:?}"));
         }
         resources.push((TOPIC, name));
@@ -183,6 +185,7 @@ fn describe_share_group(cluster: &Cluster, coordinator: &mut Connection, name: &
     let (start, lag) = cluster.wait_for("the state of the share group is loaded", || {
         start_offset_and_lag(coordinator, name, (QUEUE, 0)).filter(|(_, lag)| *lag >= 0)
     });
-    let (epoch, members) = (group.group_epoch, Vec::from_iter(members));
+    let epoch = group.group_epoch;
+    let members = Vec::from_iter(members);
     format!("share group {name} epoch={epoch} start={start} lag={lag} {members:?}")
 }

@@ -120,18 +120,20 @@ pub fn topic_of(id: &str) -> &str {
 }
 
 pub fn version_of(id: &str) -> TransactionVersion {
-    match id.contains(".v1.") {
-        true => TransactionVersion::V1,
-        false => TransactionVersion::V2,
+    if id.contains(".v1.") {
+        TransactionVersion::V1
+    } else {
+        TransactionVersion::V2
     }
 }
 
 /// Ends a transaction as its id says, and waits for its markers.
 pub fn end(client: &mut Connection, producer: &mut TransactionalProducer) {
     let id = producer.transactional_id.to_string();
-    let (commits, state) = match id.contains("commit") {
-        true => (true, "CompleteCommit"),
-        false => (false, "CompleteAbort"),
+    let (commits, state) = if id.contains("commit") {
+        (true, "CompleteCommit")
+    } else {
+        (false, "CompleteAbort")
     };
     producer.end(client, commits);
     wait_for_state(client, &id, state);

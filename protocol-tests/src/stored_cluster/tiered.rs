@@ -68,7 +68,8 @@ pub fn write(cluster: &Cluster, phase: &str) {
     producer.send(&mut leader_of(cluster, TOPICS[0]), TOPICS[0], 0, &id);
     end(coordinator, &mut producer);
     for topic in TOPICS {
-        let (mut leader, mut last) = (leader_of(cluster, topic), 0);
+        let mut leader = leader_of(cluster, topic);
+        let mut last = 0;
         for number in 0..3 {
             // A segment has room for only one such record.
             let value = format!("{phase}-{number:<600}");

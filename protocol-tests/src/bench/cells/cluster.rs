@@ -69,7 +69,8 @@ fn measure_cluster(contestant: &Contestant) -> io::Result<Measurement> {
     let resident: io::Result<u64> = pids(&cluster).into_iter().map(resident_bytes).sum();
     figures.push(("idle_mib", resident? as f64 / f64::from(1 << 20)));
 
-    let (middle, large) = (Batch::new(16 << 10, 16), Batch::new(256 << 10, 256));
+    let middle = Batch::new(16 << 10, 16);
+    let large = Batch::new(256 << 10, 256);
     warm_up(
         &cluster,
         &[

@@ -41,7 +41,8 @@ fn measure(contestant: &Contestant, fail: fn(&mut Cluster, i32)) -> io::Result<M
         orders.run(RATE, PHASE);
         orders
     });
-    let (cpu, mut figures) = (total_cpu_time(&cluster)?, Vec::new());
+    let cpu = total_cpu_time(&cluster)?;
+    let mut figures = Vec::new();
     let follower_in_quorum = cluster.active_controller() % 3 + 1;
     let of_java = java.run_beside(RATE, PHASE, || {
         let delays = librdkafka.run_beside(RATE, PHASE, || {

@@ -65,7 +65,8 @@ fn measure_memory(contestant: &mut Contestant) -> io::Result<Measurement> {
     let status = format!("/proc/{}/status", contestant.pid());
     let idle_anonymous = proc_number(&status, "RssAnon:")?;
     let (_, targets) = contestant.new_topic(1)?;
-    let (port, first) = (contestant.port, targets[0]);
+    let port = contestant.port;
+    let first = targets[0];
     produce::run(&ProduceLoad::new(port, targets, Batch::new(1 << 10, 1)))?;
     consume::fetch_once(port, first, 0)?;
     let used = resident_bytes(contestant.pid())?;

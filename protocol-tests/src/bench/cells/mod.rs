@@ -91,9 +91,10 @@ impl Cell {
 
     /// The cells that compare builds get more rounds, since two rounds can differ by more than the goal.
     pub fn rounds(&self, planned: u64) -> u64 {
-        match self.compares_release && planned > 1 {
-            true => planned * 3,
-            false => planned,
+        if self.compares_release && planned > 1 {
+            planned * 3
+        } else {
+            planned
         }
     }
 
@@ -179,7 +180,8 @@ fn measure_cpu_time<T>(
 }
 
 fn throughput(cpu: Duration, totals: &LoadTotals) -> Measurement {
-    let (spent, gigabytes) = (cpu.as_secs_f64(), totals.bytes as f64 / 1e9);
+    let spent = cpu.as_secs_f64();
+    let gigabytes = totals.bytes as f64 / 1e9;
     Measurement {
         cpu,
         figures: vec![

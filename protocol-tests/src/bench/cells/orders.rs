@@ -327,11 +327,13 @@ fn start(contestant: &Contestant, shape: Shape) -> (Cluster, Orders) {
 
 /// Returns the addresses of the new listeners, and the options of Java clients for them.
 fn add_secure_listeners(cluster: &mut Cluster) -> (String, Vec<String>) {
-    let (directory, mut addresses) = (cluster.node(1).tls_directory(), Vec::new());
+    let directory = cluster.node(1).tls_directory();
+    let mut addresses = Vec::new();
     certificates::create(&directory);
     let directory = directory.display();
     for id in cluster.ids() {
-        let (node, address) = (cluster.node_mut(id), format!("127.0.0.1:{}", free_port()));
+        let node = cluster.node_mut(id);
+        let address = format!("127.0.0.1:{}", free_port());
         let listeners = format!(
             "PLAINTEXT://{},CONTROLLER://{},SASL_SSL://{address}",
             node.bootstrap(),

@@ -147,7 +147,8 @@ fn compare(
     few: &FilledCluster,
     work: fn(&FilledCluster) -> io::Result<()>,
 ) -> io::Result<(f64, f64)> {
-    let (mut of_many, mut of_few) = (Duration::ZERO, Duration::ZERO);
+    let mut of_many = Duration::ZERO;
+    let mut of_few = Duration::ZERO;
     for _ in 0..TURNS {
         of_few += few.measure_cpu_time(work)?;
         of_many += many.measure_cpu_time(work)?;
@@ -166,7 +167,8 @@ impl FilledCluster {
         // The files of earlier samples must not be written during this one.
         nix::unistd::sync();
         nodes.start_all();
-        let (began, mut targets) = (Instant::now(), Vec::new());
+        let began = Instant::now();
+        let mut targets = Vec::new();
         for number in 0..topics {
             targets.extend(create_topic(
                 &nodes,
@@ -261,7 +263,8 @@ fn create_topic(nodes: &Cluster, name: &str, partitions: i32) -> io::Result<Vec<
     let mut request = create_request(name, partitions, options).with_timeout_ms(60_000);
     request.topics[0].replication_factor = replicas;
     let response = Connection::open(nodes.node(1)).try_call(7, &request)?;
-    let (code, topic) = (response.topics[0].error_code, response.topics[0].topic_id);
+    let code = response.topics[0].error_code;
+    let topic = response.topics[0].topic_id;
     if code != 0 {
         return Err(invalid(format!("error code {code} for CreateTopics")));
     }

@@ -93,7 +93,9 @@ fn measure_beside(
     pass: &Pass<'_>,
 ) -> io::Result<(Measurement, f64)> {
     let disk_bytes = || proc_number(&format!("/proc/{pid}/io"), "read_bytes:");
-    let (before, began, is_over) = (disk_bytes()?, Instant::now(), AtomicBool::new(false));
+    let before = disk_bytes()?;
+    let began = Instant::now();
+    let is_over = AtomicBool::new(false);
     let (beside, replayed) = thread::scope(|scope| {
         let reader = scope.spawn(|| repeat_until(pass, files, &is_over));
         let beside = {
@@ -102,7 +104,9 @@ fn measure_beside(
         };
         (beside, reader.join().expect("the load does not panic"))
     });
-    let (beside, replayed, from_disk) = (beside?, replayed?, disk_bytes()? - before);
+    let beside = beside?;
+    let replayed = replayed?;
+    let from_disk = disk_bytes()? - before;
     if from_disk <= replayed / 2 {
         return Err(invalid("the replay was served from the page cache"));
     }

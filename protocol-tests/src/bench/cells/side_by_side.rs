@@ -109,13 +109,15 @@ fn run_loads(
     kafka: Option<i32>,
 ) -> io::Result<(Vec<Vec<f64>>, f64)> {
     let times = || io::Result::<Vec<_>>::from_iter(pids.iter().map(|it| working_cpu_time(&[*it])));
-    let (mut cores, mut compiler_percent) = (Vec::new(), 0.0);
+    let mut cores = Vec::new();
+    let mut compiler_percent = 0.0;
     for library in [Library::Java, Library::Librdkafka] {
         let mut orders = Orders::start(library, &cluster.bootstrap(), 3, &[]);
         for rate in RATES {
             // Each load takes other paths through Kafka's code. The last pass is the one that counts.
             orders.run(rate, PHASE / 3);
-            let (mut percent, mut used) = (0.0, Vec::new());
+            let mut percent = 0.0;
+            let mut used = Vec::new();
             let began = Instant::now();
             repeat_until_settled(kafka.as_slice(), WARM_UP_LIMIT, || {
                 prefault(1000 * u64::from(rate) * PHASE.as_secs() * BROKERS as u64)?;

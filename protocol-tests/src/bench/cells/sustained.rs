@@ -74,7 +74,8 @@ fn measure(contestant: &Contestant) -> io::Result<Measurement> {
     let retained = RETENTION_BYTES / u64::from(BATCH_BYTES);
     // The first pass is not timed: in a virtual machine, it mostly waits for memory from the host.
     produce_to_each_node(&cluster, topic, &batch, retained)?;
-    let (began, mut batches) = (Instant::now(), 2 * retained);
+    let began = Instant::now();
+    let mut batches = 2 * retained;
     produce_to_each_node(&cluster, topic, &batch, retained)?;
     let unpaced = u32::try_from(u128::from(retained) * 1000 / began.elapsed().as_millis())
         .map_err(invalid)?;
@@ -121,7 +122,8 @@ fn find_highest_rate<T>(
     mut rate: u32,
     mut attempt: impl FnMut(u32) -> io::Result<Option<T>>,
 ) -> io::Result<T> {
-    let (mut best, mut too_high) = (None, None);
+    let mut best = None;
+    let mut too_high = None;
     while rate > 0 {
         match attempt(rate)? {
             Some(result) => best = Some((rate, result)),
@@ -146,10 +148,8 @@ fn run_step(
     rate: u32,
     batches: &mut u64,
 ) -> io::Result<Duration> {
-    let (requests, first_offset) = (
-        u64::from(rate * STEP_SECONDS),
-        *batches * u64::from(batch.records),
-    );
+    let requests = u64::from(rate * STEP_SECONDS);
+    let first_offset = *batches * u64::from(batch.records);
     *batches += requests;
     thread::scope(|scope| {
         let running = [0, 1, 2].map(|partition| {

@@ -65,7 +65,8 @@ const HANDSHAKE_COUNT: u32 = 500;
 const CONNECTIONS: usize = 3000;
 
 fn measure_handshakes(contestant: &mut Contestant) -> io::Result<Measurement> {
-    let (port, tls) = (contestant.tls_port(), contestant.tls_config()?);
+    let port = contestant.tls_port();
+    let tls = contestant.tls_config()?;
     let began = Instant::now();
     let (cpu, ()) = measure_cpu_time(contestant, || {
         (0..HANDSHAKE_COUNT).try_for_each(|_| LoadStream::open(port, Some(&tls)).map(drop))
@@ -84,7 +85,8 @@ fn measure_memory(contestant: &mut Contestant) -> io::Result<Measurement> {
     allow_many_files()?;
     contestant.use_tls();
     contestant.start()?;
-    let (port, tls) = (contestant.tls_port(), contestant.tls_config()?);
+    let port = contestant.tls_port();
+    let tls = contestant.tls_config()?;
     // The first connections load code and allocate buffers that all connections share.
     let _first = idle::open_tls_connections(port, &tls, 32)?;
     let before = resident_bytes(contestant.pid())?;

@@ -131,7 +131,8 @@ impl TransactionLoad {
 
     /// Runs a transaction and returns the latency of its commit.
     fn transact(&mut self, producer: usize, batches: usize) -> Duration {
-        let (producer, value) = (&mut self.producers[producer], "v".repeat(1 << 10));
+        let producer = &mut self.producers[producer];
+        let value = "v".repeat(1 << 10);
         for _ in 0..batches {
             producer.send(&mut self.client, &self.topic, 0, &value);
         }

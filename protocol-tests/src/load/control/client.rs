@@ -35,7 +35,9 @@ impl Client {
         if frame.len() < 14 {
             return Err(invalid("a request without a header"));
         }
-        let (key, version, correlation) = (i16_at(frame, 4), i16_at(frame, 6), i32_at(frame, 8));
+        let key = i16_at(frame, 4);
+        let version = i16_at(frame, 6);
+        let correlation = i32_at(frame, 8);
         let waiting = match (key, version) {
             (PRODUCE, 9..=PRODUCE_VERSION) => {
                 Waiting::Followers(produce(topics, (version, correlation), body_of(frame)?.1)?)

@@ -58,7 +58,8 @@ impl<'a> Cursor<'a> {
 
     pub(super) fn skip_tags(&mut self) -> io::Result<()> {
         for _ in 0..self.varint()? {
-            let (_tag, size) = (self.varint()?, self.varint()?);
+            let _tag = self.varint()?;
+            let size = self.varint()?;
             self.take(size)?;
         }
         Ok(())

@@ -52,13 +52,18 @@ impl Session {
         for _ in 0..request.length()? {
             let topic = request.uuid()?;
             for _ in 0..request.length()? {
-                let (partition, _leader_epoch) = (request.i32()?, request.i32()?);
-                let (target, offset) = (TopicIdPartition { topic, partition }, request.i64()?);
+                let partition = request.i32()?;
+                let _leader_epoch = request.i32()?;
+                let target = TopicIdPartition { topic, partition };
+                let offset = request.i64()?;
                 request.take(4 + 8)?; // last fetched epoch, log start offset
                 self.set(target, offset, request.i32()?.try_into().unwrap_or(0));
                 request.skip_tags()?;
                 if let Some(node) = follower {
-                    (topics.partition_mut(target)?.follower_offsets).insert(node, offset);
+                    topics
+                        .partition_mut(target)?
+                        .follower_offsets
+                        .insert(node, offset);
                 }
             }
             request.skip_tags()?;
@@ -82,7 +87,9 @@ impl Session {
     /// An unknown partition ends the wait, and then the connection.
     pub(super) fn has_records(&self, topics: &Topics) -> bool {
         self.positions.iter().any(|it| {
-            (topics.partition(it.target)).map_or(true, |log| it.offset < self.end_of(log))
+            topics
+                .partition(it.target)
+                .map_or(true, |log| it.offset < self.end_of(log))
         })
     }
 
@@ -95,7 +102,8 @@ impl Session {
         let mut listed = Vec::with_capacity(self.positions.len());
         for index in 0..self.positions.len() {
             let log = topics.partition(self.positions[index].target)?;
-            let (end, it) = (self.end_of(log), &mut self.positions[index]);
+            let end = self.end_of(log);
+            let it = &mut self.positions[index];
             let (at, available) = log.range_between(it.offset, end);
             let sent = std::mem::replace(&mut it.sent_high_watermark, log.high_watermark());
             if available > 0 || sent != it.sent_high_watermark {
@@ -103,7 +111,8 @@ impl Session {
                 listed.push((it.target, log, at, len));
             }
         }
-        let (mut bytes, mut parts) = (begin_response(fetch.correlation), Vec::new());
+        let mut bytes = begin_response(fetch.correlation);
+        let mut parts = Vec::new();
         bytes.extend([0; 4 + 2]); // throttle time, error code
         bytes.extend(i32::from(fetch.epoch >= 0).to_be_bytes()); // session id
         let by_topic = listed.chunk_by(|a, b| a.0.topic == b.0.topic);
@@ -118,7 +127,8 @@ impl Session {
                     bytes.resize(start + len, 0);
                     log.file.read_exact_at(&mut bytes[start..], at)?;
                 } else {
-                    let (head, file) = (std::mem::take(&mut bytes), log.file.clone());
+                    let head = std::mem::take(&mut bytes);
+                    let file = log.file.clone();
                     parts.extend([
                         ResponsePart::Bytes(head),
                         ResponsePart::File { file, at, len },
@@ -140,7 +150,10 @@ impl Session {
 
     fn set(&mut self, target: TopicIdPartition, offset: i64, max_bytes: u64) {
         match self.positions.iter_mut().find(|it| it.target == target) {
-            Some(known) => (known.offset, known.max_bytes) = (offset, max_bytes),
+            Some(known) => {
+                known.offset = offset;
+                known.max_bytes = max_bytes;
+            }
             None => self.positions.push(Position {
                 target,
                 offset,
@@ -151,9 +164,10 @@ impl Session {
     }
 
     fn end_of(&self, log: &Partition) -> i64 {
-        match self.is_of_follower {
-            true => log.end_offset,
-            false => log.high_watermark(),
+        if self.is_of_follower {
+            log.end_offset
+        } else {
+            log.high_watermark()
         }
     }
 }

@@ -16,14 +16,16 @@ const WAIT_MS: i32 = 500;
 
 /// Stores the records of a response, and requests those after them.
 pub(super) fn store(topics: &mut Topics, frame: &mut [u8], out: &mut Responses) -> io::Result<()> {
-    let (mut response, mut changed) = (Cursor::new(frame), Vec::new());
+    let mut response = Cursor::new(frame);
+    let mut changed = Vec::new();
     response.take(4 + 4 + 1 + 4 + 2 + 4)?; // size, header, throttle time, error code, session id
     for _ in 0..response.length()? {
         let topic = response.uuid()?;
         for _ in 0..response.length()? {
             let partition = response.i32()?;
             response.take(2 + 3 * 8 + 1 + 4)?; // error code, offsets, transactions, replica
-            let (target, records) = (TopicIdPartition { topic, partition }, response.sized()?);
+            let target = TopicIdPartition { topic, partition };
+            let records = response.sized()?;
             if !records.is_empty() {
                 topics.partition_mut(target)?.append_copies(records)?;
                 changed.push(target);

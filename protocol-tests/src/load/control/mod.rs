@@ -161,7 +161,8 @@ impl Server {
         let Some((connection, client)) = self.connections.get_mut(&token) else {
             return Ok(false);
         };
-        let (topics, mut is_open) = (&mut self.topics, true);
+        let topics = &mut self.topics;
+        let mut is_open = true;
         if ready.intersects(EpollFlags::EPOLLIN | EpollFlags::EPOLLHUP | EpollFlags::EPOLLERR) {
             is_open = connection.read(&mut self.scratch, |frame, out| match client {
                 Some(client) => client.execute(topics, frame),
@@ -170,9 +171,10 @@ impl Server {
         }
         if let Some(client) = client {
             client.respond(topics, connection.pending_responses())?;
-            match client.is_waiting() {
-                true => self.waiting.insert(token),
-                false => self.waiting.remove(&token),
+            if client.is_waiting() {
+                self.waiting.insert(token)
+            } else {
+                self.waiting.remove(&token)
             };
         }
         connection.write()?;

@@ -101,7 +101,9 @@ impl Partition {
     }
 
     pub(super) fn high_watermark(&self) -> i64 {
-        (self.follower_offsets.values()).fold(self.end_offset, |least, it| least.min(*it))
+        self.follower_offsets
+            .values()
+            .fold(self.end_offset, |least, it| least.min(*it))
     }
 
     /// Returns the position and the size of the batches from that with `offset` up to `end`.

@@ -18,7 +18,9 @@ pub(super) struct Produced {
 impl Produced {
     pub(super) fn is_ready(&self, topics: &Topics) -> bool {
         self.awaited.iter().all(|(target, end)| {
-            (topics.partition(*target)).is_ok_and(|it| it.high_watermark() >= *end)
+            topics
+                .partition(*target)
+                .is_ok_and(|it| it.high_watermark() >= *end)
         })
     }
 }
@@ -28,7 +30,8 @@ pub(super) fn produce(
     (version, correlation): (i16, i32),
     mut request: Cursor<'_>,
 ) -> io::Result<Produced> {
-    let (mut response, mut awaited) = (begin_response(correlation), Vec::new());
+    let mut response = begin_response(correlation);
+    let mut awaited = Vec::new();
     request.sized()?; // transactional id
     let acks = i16_at(request.take(2 + 4)?, 0);
     let count = request.length()?;

@@ -57,7 +57,8 @@ const VERSIONS: [(ApiKey, i16); 13] = [
 
 /// Returns the frame of the response.
 pub(super) fn respond(topics: &mut Topics, frame: &[u8]) -> io::Result<Vec<u8>> {
-    let (key, version) = (i16_at(frame, 4), i16_at(frame, 6));
+    let key = i16_at(frame, 4);
+    let version = i16_at(frame, 6);
     let call = Call { frame, version };
     match ApiKey::try_from(key) {
         Ok(ApiKey::ApiVersions) if version > 4 => {

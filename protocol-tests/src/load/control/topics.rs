@@ -69,11 +69,15 @@ impl Topics {
     }
 
     pub(super) fn partition(&self, target: TopicIdPartition) -> io::Result<&Partition> {
-        (self.partitions.get(&target)).ok_or_else(|| invalid("an unknown partition"))
+        self.partitions
+            .get(&target)
+            .ok_or_else(|| invalid("an unknown partition"))
     }
 
     pub(super) fn partition_mut(&mut self, target: TopicIdPartition) -> io::Result<&mut Partition> {
-        (self.partitions.get_mut(&target)).ok_or_else(|| invalid("an unknown partition"))
+        self.partitions
+            .get_mut(&target)
+            .ok_or_else(|| invalid("an unknown partition"))
     }
 
     pub(super) fn leader_of(&self, partition: i32) -> usize {

@@ -506,12 +506,13 @@ fn mask(broker: &Broker, text: &str) -> String {
     if let Some((_, error)) = text.split_once("kafka-transactions.sh: error: ") {
         return error.split_whitespace().collect::<Vec<_>>().join(" ");
     }
-    let lines = text
-        .lines()
-        .map(|line| match line.starts_with("{\"brokers\"") {
-            true => sort_directories(line),
-            false => line.to_owned(),
-        });
+    let lines = text.lines().map(|line| {
+        if line.starts_with("{\"brokers\"") {
+            sort_directories(line)
+        } else {
+            line.to_owned()
+        }
+    });
     sort_lines(&mask_times(&lines.collect::<Vec<_>>()))
 }
 
@@ -539,9 +540,10 @@ fn mask_times(lines: &[String]) -> String {
         let is_time = ["Timestamp", "TimeMs", "Duration"]
             .iter()
             .any(|it| title.contains(it));
-        match is_time && cell.starts_with(|sign: char| sign.is_ascii_digit()) {
-            true => "*".repeat(cell.len()),
-            false => cell.to_owned(),
+        if is_time && cell.starts_with(|sign: char| sign.is_ascii_digit()) {
+            "*".repeat(cell.len())
+        } else {
+            cell.to_owned()
         }
     };
     let row = |line: &String| {

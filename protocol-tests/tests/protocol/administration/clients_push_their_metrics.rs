@@ -314,7 +314,8 @@ fn a_scrape_leaves_out_whole_clients_beyond_8_mib() {
     let (broker, endpoint) = MetricsEndpoint::start(&[]);
     subscribe(&broker, "all", &[("metrics", "*")]);
     // A name appears three times in a scrape, and a quote takes two bytes.
-    let (name, quotes) = ("n".repeat(190), "\"".repeat(255));
+    let name = "n".repeat(190);
+    let quotes = "\"".repeat(255);
     let mut clients = [(); 2].map(|()| Connection::open(&broker));
     for instance in 0..9 {
         let series = |it| gauge(&format!("{name}.{instance}.{it}"), &[("a", &quotes)], 1.0);
@@ -367,7 +368,8 @@ fn nothing_is_remembered_of_10_000_clients() {
         });
         broker.anonymous_bytes()
     };
-    let (before, after) = (come_and_go(500), come_and_go(10_000));
+    let before = come_and_go(500);
+    let after = come_and_go(10_000);
     println!("{before} bytes resident before, {after} after");
     // The series alone would take 20 MB.
     assert!(after < before + (4 << 20));

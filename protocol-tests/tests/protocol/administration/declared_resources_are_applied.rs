@@ -371,7 +371,8 @@ fn a_dry_run_fails_without_a_controller() {
     let node = cluster.node(2);
     let file = write(node, "new.yaml", "topics: {orders: }");
     let limits = "request.timeout.ms=300\ndefault.api.timeout.ms=300\n";
-    let (limits, bootstrap) = (write(node, "limits.properties", limits), node.bootstrap());
+    let limits = write(node, "limits.properties", limits);
+    let bootstrap = node.bootstrap();
     let access = [
         "--bootstrap-server",
         &bootstrap,

@@ -24,10 +24,8 @@ fn documentation_is_null_unless_it_is_requested() {
 
 #[test]
 fn the_quota_of_requests_precedes_that_of_producers() {
-    let (broker, keys) = (
-        Broker::start(),
-        ["request_percentage", "producer_byte_rate"],
-    );
+    let broker = Broker::start();
+    let keys = ["request_percentage", "producer_byte_rate"];
     for key in keys {
         set_quota(&broker, &[("client-id", Some("c"))], key, Some(100.0));
     }

@@ -154,7 +154,8 @@ fn the_size_limit_for_group_records_applies_after_compression() {
     commit_when_ready(&mut client, "t", 0);
     let mut random = protocol_tests::SeededRandom::from_seed(1);
     let dense = (0..20_000).map(|_| random.next_u64().to_le_bytes()[0]);
-    let (dense, sparse) = (Bytes::from_iter(dense), Bytes::from(vec![7; 20_000]));
+    let dense = Bytes::from_iter(dense);
+    let sparse = Bytes::from(vec![7; 20_000]);
     for (limit, metadata, error_code) in [
         ("5000", &sparse, 0),
         ("5000", &dense, UNKNOWN_SERVER_ERROR),

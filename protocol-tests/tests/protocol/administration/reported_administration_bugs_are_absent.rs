@@ -301,7 +301,8 @@ fn producers_are_not_delayed_by_large_metadata_responses() {
 fn slowest_produce_beside_metadata_requests(broker: &Broker) -> Duration {
     let mut connection = Connection::open(broker);
     let all = MetadataRequest::default().with_topics(None);
-    let (done, answered) = (AtomicBool::new(false), AtomicUsize::new(0));
+    let done = AtomicBool::new(false);
+    let answered = AtomicUsize::new(0);
     let slowest = thread::scope(|scope| {
         for _ in 0..8 {
             scope.spawn(|| {
@@ -334,7 +335,8 @@ fn slowest_produce_beside_metadata_requests(broker: &Broker) -> Duration {
 fn an_ipv6_wildcard_listener_accepts_ipv4_and_ipv6() {
     // Regression test for confluentinc/librdkafka #437.
     let mut broker = Broker::prepare(&[]);
-    let (port, controller) = (broker.port(), broker.controller_port());
+    let port = broker.port();
+    let controller = broker.controller_port();
     let listeners = format!("PLAINTEXT://[::]:{port},CONTROLLER://127.0.0.1:{controller}");
     broker.use_kafka_settings();
     broker.set_option("listeners", &listeners);

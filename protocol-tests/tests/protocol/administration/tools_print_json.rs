@@ -215,7 +215,8 @@ fn a_failure_or_an_action_without_a_document_prints_only_an_error() {
 fn a_terminal_gets_escapes_and_a_pipe_gets_the_names() {
     skip_unless_barnabas!();
     let (broker, mut client) = start();
-    let (name, escaped) = ("a\u{1b}[2J\nb", r"a\u{1b}[2J\nb");
+    let name = "a\u{1b}[2J\nb";
+    let escaped = r"a\u{1b}[2J\nb";
     commit(&mut client, name, "t", 1);
     TransactionalProducer::init(&mut client, name, TransactionVersion::V1);
     acls::create(&mut client, [acl(&format!("Allow Read Topic {name}"))]);
@@ -236,7 +237,8 @@ fn a_terminal_gets_escapes_and_a_pipe_gets_the_names() {
             piped.stderr
         };
         assert!(piped.contains(name), "{line}");
-        let (binary, words) = (binary(), words(&broker, line));
+        let binary = binary();
+        let words = words(&broker, line);
         let command = [utf8(&binary)]
             .into_iter()
             .chain(words.iter().map(String::as_str));

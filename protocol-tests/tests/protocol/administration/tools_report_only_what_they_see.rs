@@ -122,7 +122,8 @@ fn check_advises_alter_for_controllers() {
 #[test]
 fn check_gives_no_verdict_on_a_file_and_a_node_of_two_clusters() {
     skip_unless_barnabas!();
-    let (running, mut other) = (Broker::start(), Broker::start());
+    let running = Broker::start();
+    let mut other = Broker::start();
     other.stop();
     let line = format!("check --config {}", utf8(&other.write_properties()));
     let stored = |node: &Broker| {
@@ -131,7 +132,8 @@ fn check_gives_no_verdict_on_a_file_and_a_node_of_two_clusters() {
         let id = lines.find_map(|it| it.strip_prefix("cluster.id="));
         (id.unwrap().to_owned(), text)
     };
-    let ((own, _), (before, text)) = (stored(&running), stored(&other));
+    let (own, _) = stored(&running);
+    let (before, text) = stored(&other);
     let foreign = CLUSTER_ID.replace('J', "K");
     let file = other.log_dir().join("meta.properties");
     fs::write(file, text.replace(&before, &foreign)).unwrap();

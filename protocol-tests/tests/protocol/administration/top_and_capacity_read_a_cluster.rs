@@ -232,10 +232,8 @@ fn the_client_properties_select_tls() {
         utf8(&authority)
     );
     fs::write(&file, properties).unwrap();
-    let (bootstrap, config) = (
-        broker.bootstrap(),
-        format!("--command-config {}", utf8(&file)),
-    );
+    let bootstrap = broker.bootstrap();
+    let config = format!("--command-config {}", utf8(&file));
     run(
         "topics",
         &bootstrap,

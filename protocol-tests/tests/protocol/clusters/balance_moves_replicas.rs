@@ -52,7 +52,8 @@ fn start(cluster: &Cluster, flags: &str) -> RunningProgram {
 /// Waits for the end of the command, and checks its exit code and a part of its output.
 #[track_caller]
 fn expect_end(balance: &RunningProgram, code: i32, text: &str) -> String {
-    let (exit, output) = (balance.wait_for_exit(LIMIT), balance.output());
+    let exit = balance.wait_for_exit(LIMIT);
+    let output = balance.output();
     assert!(
         exit.code() == Some(code) && output.contains(text),
         "{exit}, {text:?}:\n{output}"
@@ -205,10 +206,8 @@ fn clients_see_no_error_while_brokers_are_added_and_drained() {
 /// Waits until each running broker lists exactly the running ones.
 #[track_caller]
 fn wait_for_brokers(cluster: &Cluster) {
-    let (request, running) = (
-        MetadataRequest::default().with_topics(Some(Vec::new())),
-        cluster.running_brokers(),
-    );
+    let request = MetadataRequest::default().with_topics(Some(Vec::new()));
+    let running = cluster.running_brokers();
     cluster.wait_until("the running brokers are listed", || {
         let lists = |id: &i32| {
             cluster

@@ -252,7 +252,8 @@ fn a_broker_leaves_a_standby_that_the_address_of_the_controller_led_to() {
     cluster.use_links();
     cluster.start_all();
     let active = cluster.active_controller();
-    let (link, mut client) = (cluster.link(4, active), cluster.connect(4));
+    let link = cluster.link(4, active);
+    let mut client = cluster.connect(4);
     link.redirect(&cluster.node(active % 3 + 1).controller_address());
     let accepted = link.accepted_connections();
     let creation = thread::spawn(move || client.call(7, &create_topics("t", 1)));

@@ -26,8 +26,8 @@ struct Readers {
 
 impl Readers {
     fn start(cluster: &Cluster, metrics: [(i32, MetricsEndpoint); 2]) -> Self {
-        let (bootstrap, [java, librdkafka, built_in, _]) =
-            (cluster.node(LEADER).bootstrap(), TOPICS);
+        let bootstrap = cluster.node(LEADER).bootstrap();
+        let [java, librdkafka, built_in, _] = TOPICS;
         let console = |topic| {
             let options = "--partition 0 --offset 0 --consumer-property client.rack=b \
                            --property print.offset=true --property print.value=false";

@@ -181,10 +181,12 @@ fn a_follower_applies_quotas_and_acls_and_uses_sendfile() {
     cluster.start_in_racks(&RACKS[..2]);
     cluster.create_topic_on("t", &[&[1, 2]], &[]);
     cluster.write("t", &[&"x".repeat(500_000)]);
-    let (follower, request) = (cluster.node(2), fetch_in_rack("t", 0, "b"));
+    let follower = cluster.node(2);
+    let request = fetch_in_rack("t", 0, "b");
     cluster.wait_for_fetch(2, &request, |row| row.high_watermark == 1);
 
-    let (pid, traced) = (follower.process().pid(), ["-y", "-e", "trace=sendfile"]);
+    let pid = follower.process().pid();
+    let traced = ["-y", "-e", "trace=sendfile"];
     let read = || Ok(cluster.fetch_from(2, &request));
     let (trace, row) = trace_system_calls(pid, follower.directory(), &traced, read).unwrap();
     assert_eq!(values(&row)[0].len(), 500_000);

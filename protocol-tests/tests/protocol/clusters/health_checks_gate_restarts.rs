@@ -185,7 +185,8 @@ fn a_broker_that_loads_groups_is_ready_but_cannot_stop() {
     cluster.commit("group", "t", 0);
     cluster.wait_until_in_sync("__consumer_offsets");
     let replicas = &cluster.wait_for_partitions("__consumer_offsets", |_| true)[0].replicas;
-    let (leader, next) = (replicas[0], replicas[1]);
+    let leader = replicas[0];
+    let next = replicas[1];
     let log = "__consumer_offsets-0/00000000000000000000.log";
     let log = cluster.node(next).log_dir().join(log);
     let held = HeldCalls::start(cluster.node(next), "pread64,preadv,preadv2", &[log]);

@@ -90,7 +90,8 @@ fn write_and_compare(rounds: usize) {
     }
     producers.wait_for_reports();
 
-    let (mut admin, forwarded) = (cluster.connect(1), cluster.link(3, 1).forwarded_bytes());
+    let mut admin = cluster.connect(1);
+    let forwarded = cluster.link(3, 1).forwarded_bytes();
     for topic in (0..rounds).map(|number| format!("new-{number}")) {
         let response = admin.call(7, &create_request_on(&topic, &[DISTANT_LEADER], &[]));
         assert_eq!(response.topics[0].error_code, 0);
@@ -139,7 +140,9 @@ fn start_cluster() -> (Cluster, Link) {
 
 fn read(cluster: &Cluster, topic: &str) -> Vec<String> {
     let mut client = cluster.connect(cluster.leader(topic, 0));
-    let (end, mut offset, mut values) = (client.end_offset(topic, 0), 0, Vec::new());
+    let end = client.end_offset(topic, 0);
+    let mut offset = 0;
+    let mut values = Vec::new();
     while offset < end {
         let (records, next) = client.fetch_with_next_offset(topic, offset);
         values.extend(
@@ -214,7 +217,8 @@ struct Defects {
 impl Defects {
     fn count(library: &str, sent: usize, lines: &[String], logs: &[Vec<String>]) -> Self {
         let number = |value: &str| value.strip_prefix(library)?.trim().parse::<usize>().ok();
-        let (mut defects, mut stored) = (Self::default(), BTreeSet::new());
+        let mut defects = Self::default();
+        let mut stored = BTreeSet::new();
         for log in logs {
             let mut highest = 0;
             for number in log.iter().filter_map(|value| number(value)) {
@@ -227,7 +231,8 @@ impl Defects {
         let acked = lines
             .iter()
             .filter_map(|it| number(it.strip_prefix("acked ")?));
-        let (acked, reports) = (BTreeSet::from_iter(acked), count_reports(lines));
+        let acked = BTreeSet::from_iter(acked);
+        let reports = count_reports(lines);
         Self {
             lost: acked.difference(&stored).count(),
             failed: reports - acked.len(),

@@ -61,10 +61,8 @@ fn the_coordinator_reports_the_lag_in_partitions_of_other_brokers() {
     cluster.commit("g", "t", 1);
 
     let of_commit = |name| format!("{name}{{consumergroup=\"g\",topic=\"t\",partition=\"0\"}}");
-    let (lag, endpoint) = (
-        of_commit("kafka_consumergroup_lag"),
-        endpoints.of(coordinator),
-    );
+    let lag = of_commit("kafka_consumergroup_lag");
+    let endpoint = endpoints.of(coordinator);
     let seconds = of_commit("barnabas_consumergroup_lag_seconds");
     endpoint.wait_for(&lag, 2.0);
     let seconds = cluster.wait_for("the lag in seconds is known", || {
@@ -165,7 +163,8 @@ fn the_survivor_shows_whether_one_node_is_dead_or_two() {
     let mut cluster = Cluster::prepare(&[(BrokerKind::Barnabas, Roles::Both); 3], &[SHORT_SESSION]);
     let endpoints = Endpoints::start(&mut cluster);
     let active = cluster.active_controller();
-    let (first, second) = (active % 3 + 1, (active + 1) % 3 + 1);
+    let first = active % 3 + 1;
+    let second = (active + 1) % 3 + 1;
     cluster.create_topic_on("t", &[&[active, first, second]], &[]);
     cluster.wait_until_in_sync("t");
     let endpoint = endpoints.of(active);

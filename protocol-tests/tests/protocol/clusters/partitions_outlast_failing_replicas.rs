@@ -117,7 +117,8 @@ fn idle_partitions_cost_a_leader_little_and_are_replicated_when_they_change() {
     cluster.create_topic_on("busy", &[&[1, 2]], &[]);
     let cost_of_writes = || {
         cluster.write("busy", &["the follower has connected"]);
-        let (pid, mut client) = (cluster.node(1).process().pid(), cluster.connect(1));
+        let pid = cluster.node(1).process().pid();
+        let mut client = cluster.connect(1);
         let before = cpu_time(pid).unwrap();
         for _ in 0..2000 {
             client.produce("busy", -1, &[b"value"]);
@@ -405,7 +406,8 @@ fn a_follower_does_not_hold_each_of_many_pipelined_writes() {
     const HOLD: Duration = Duration::from_millis(25);
     let cluster = Cluster::start_three_brokers(PATIENT);
     cluster.create_topic_on("t", &[&[1, 2]], &[]);
-    let (mut follower, started) = (cluster.connect(2), Instant::now());
+    let mut follower = cluster.connect(2);
+    let started = Instant::now();
     let requests: Vec<_> = (0..WRITES).flat_map(|_| patient_produce(b"a")).collect();
     follower.send(&requests).unwrap();
     for _ in 0..WRITES {

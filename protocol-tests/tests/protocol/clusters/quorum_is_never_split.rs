@@ -215,8 +215,10 @@ fn a_snapshot_that_takes_longer_than_all_timeouts_restores_the_quorum() {
     });
 
     // The leader tries to reach the stopped voter, but reads no snapshot for it.
-    let (link, process) = (cluster.link(leader, behind), cluster.node(leader).process());
-    let (attempts, bytes) = (link.accepted_connections(), bytes_read(process.pid()));
+    let link = cluster.link(leader, behind);
+    let process = cluster.node(leader).process();
+    let attempts = link.accepted_connections();
+    let bytes = bytes_read(process.pid());
     cluster.wait_until("the leader tries again", || {
         link.accepted_connections() > attempts + 3
     });

@@ -276,10 +276,8 @@ fn nodes_that_must_not_join_are_given_the_cause() {
             "{output}"
         );
     };
-    let (other, own) = (
-        ("cluster.id", "AnotherClusterId00000A"),
-        ("cluster.id", protocol_tests::broker::CLUSTER_ID),
-    );
+    let other = ("cluster.id", "AnotherClusterId00000A");
+    let own = ("cluster.id", protocol_tests::broker::CLUSTER_ID);
     check(4, &[("cluster.id", "")], "need the same cluster id");
     check(4, &[other], "belongs to another cluster");
     check(

@@ -209,7 +209,8 @@ fn measured_moves_at_most_double_the_p99_of_other_producers() {
     cluster.create_topic_on("t", &[&[1]], &[]);
     fill(&cluster, "t", 1, 10_000);
     throttle(&cluster, "t", BOTH, Some(FAST_RATE));
-    let (mut producer, mut times) = (cluster.connect(1), [Vec::new(), Vec::new()]);
+    let mut producer = cluster.connect(1);
+    let mut times = [Vec::new(), Vec::new()];
     // Short phases in turn expose both kinds to the same load of the machine.
     for is_moving in [false, true].repeat(10) {
         if is_moving {
@@ -278,7 +279,8 @@ fn log_bytes(cluster: &Cluster, id: i32, topic: &str) -> u64 {
 
 /// Throttles all replicas of a topic, and sets or removes the rate of all brokers.
 fn throttle(cluster: &Cluster, topic: &str, sides: &[&str], rate: Option<u64>) {
-    let (mut client, rate) = (cluster.connect(1), rate.map(|it| it.to_string()));
+    let mut client = cluster.connect(1);
+    let rate = rate.map(|it| it.to_string());
     for side in sides {
         let name = |what| format!("{side}.replication.throttled.{what}");
         let codes = [

@@ -65,7 +65,8 @@ fn stock_tools_move_a_partition_away_from_its_leader_and_verify_the_replicas() {
 fn followers_get_their_records_by_sendfile() {
     let cluster = Cluster::start_three_brokers(PATIENT);
     cluster.create_topic_on("t", &[&[1, 2, 3]], &[]);
-    let (leader, value) = (cluster.node(1), vec![b'x'; 200_000]);
+    let leader = cluster.node(1);
+    let value = vec![b'x'; 200_000];
     let produce = || Ok(cluster.connect(1).produce("t", -1, &[&value]));
     let (calls, _) =
         count_system_calls(leader.process().pid(), leader.directory(), produce).unwrap();
@@ -150,7 +151,8 @@ fn a_stopping_coordinator_redirects_its_members_for_a_heartbeat_interval() {
         .with_generation_id(joined.generation_id)
         .with_member_id(joined.member_id);
 
-    let (began, mut last_code) = (Instant::now(), 0);
+    let began = Instant::now();
+    let mut last_code = 0;
     cluster.node(1).process().signal(Signal::SIGTERM);
     while let Ok(response) = member.try_call(3, &heartbeat) {
         last_code = response.error_code;

@@ -105,10 +105,8 @@ fn an_unclean_election_takes_an_empty_replica_last() {
         checkpoint_offset(cluster.node(1), "replication-offset-checkpoint", "alone") > 0
     });
     cluster.kill(1);
-    let (dir, away) = (
-        cluster.node(1).log_dir(),
-        cluster.node(1).directory().to_owned(),
-    );
+    let dir = cluster.node(1).log_dir();
+    let away = cluster.node(1).directory().to_owned();
     for (topic, _) in topics {
         fs::rename(dir.join(format!("{topic}-0")), away.join(topic)).unwrap();
     }
@@ -141,9 +139,10 @@ fn after_a_crash_of_all_nodes_a_leader_without_its_records_returns_last() {
         cluster.ids().into_iter().for_each(|id| cluster.freeze(id));
         cluster.ids().into_iter().for_each(|id| cluster.kill(id));
         let dir = cluster.node(1).log_dir();
-        match has_lost_disk {
-            true => fs::remove_dir_all(dir).unwrap(),
-            false => fs::remove_file(dir.join("t-0/00000000000000000000.log")).unwrap(),
+        if has_lost_disk {
+            fs::remove_dir_all(dir).unwrap()
+        } else {
+            fs::remove_file(dir.join("t-0/00000000000000000000.log")).unwrap()
         }
         cluster.start_nodes(&[2, 3]);
         cluster.restart(1);
@@ -278,7 +277,8 @@ fn compact_repeatedly(cluster: &Cluster) {
 /// The records of `t` as its leader returns them with `read_committed`, without aborted ones.
 fn committed_records(cluster: &Cluster) -> Vec<Record> {
     let mut leader = cluster.connect(cluster.leader("t", 0));
-    let (mut records, mut offset) = (Vec::new(), 0);
+    let mut records = Vec::new();
+    let mut offset = 0;
     loop {
         let request = fetch("t", offset).with_isolation_level(1);
         let mut response = leader.call(12, &request.with_max_wait_ms(0));
@@ -334,10 +334,8 @@ fn a_log_from_a_backup_does_not_commit_an_aborted_transaction() {
     skip_unless_barnabas!();
     let (mut cluster, mut producer) = cluster_with_open_transaction();
     cluster.stop(2);
-    let (log, backup) = (
-        cluster.node(2).log_dir().join("t-0"),
-        cluster.node(2).directory().join("backup"),
-    );
+    let log = cluster.node(2).log_dir().join("t-0");
+    let backup = cluster.node(2).directory().join("backup");
     fs::create_dir(&backup).unwrap();
     for file in paths_in(&log) {
         fs::copy(&file, backup.join(file.file_name().unwrap())).unwrap();

@@ -28,7 +28,8 @@ fn b026_brokers_behind_one_address_are_distinguished_by_their_ids() {
         "PLAINTEXT:PLAINTEXT,PROXY:PLAINTEXT,CONTROLLER:PLAINTEXT",
     )]);
     let ports = [1, 2, 3].map(|id| {
-        let (node, port) = (cluster.node_mut(id), free_port());
+        let node = cluster.node_mut(id);
+        let port = free_port();
         let own = format!("PLAINTEXT://{}", node.bootstrap());
         node.set_option("listeners", &format!("{own},PROXY://127.0.0.1:{port}"));
         let advertised = format!("{own},PROXY://localhost:9092");

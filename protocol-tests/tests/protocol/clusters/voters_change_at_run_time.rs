@@ -56,7 +56,8 @@ fn changes_of_voters_get_the_responses_of_kafka() {
 
 fn request_changes(kind: BrokerKind) -> Transcript {
     let cluster = start(&[(kind, Roles::Controller); 2], &[1]);
-    let (mut client, mut transcript) = (connect_to_leader(&cluster), Transcript::default());
+    let mut client = connect_to_leader(&cluster);
+    let mut transcript = Transcript::default();
     let mut record = |step: &str, code: i16, message: String| {
         let message = mask_after(&message, "directoryId=");
         // Kafka lists several voters in no particular order, and prints how it has resolved a host.
@@ -160,11 +161,12 @@ fn the_stock_tool_replaces_every_voter() {
         let output = tools.run(cluster.node(4), &ToolCall::new(tool, arguments, ""));
         output.stdout + &output.stderr
     };
-    let (broker, controllers) = (cluster.node(4).bootstrap(), cluster.controller_bootstrap());
-    let (quorum, config) = ("kafka-metadata-quorum", |id| {
-        cluster.node(id).write_properties()
-    });
-    let (second, third) = (config(2), config(3));
+    let broker = cluster.node(4).bootstrap();
+    let controllers = cluster.controller_bootstrap();
+    let quorum = "kafka-metadata-quorum";
+    let config = |id| cluster.node(id).write_properties();
+    let second = config(2);
+    let third = config(3);
     let add = |via, address, config| [via, address, "--command-config", config, "add-controller"];
     let add_second = add("--bootstrap-server", &broker, utf8(&second));
 
@@ -197,7 +199,8 @@ fn the_stock_tool_replaces_every_voter() {
         ("--bootstrap-server", &broker),
     ] {
         let leader = cluster.active_controller();
-        let (id, directory) = (leader.to_string(), cluster.directory_id(leader));
+        let id = leader.to_string();
+        let directory = cluster.directory_id(leader);
         let remove = [
             via,
             address,
@@ -266,8 +269,10 @@ fn a_second_change_waits_for_the_first() {
     cluster.active_controller();
     // The first addition waits for a frozen observer. The removal of an observer fails at once.
     cluster.freeze(2);
-    let (add, remove) = (addition(&cluster, 2), removal(&cluster, 3));
-    let (mut first, mut second) = (connect_to_leader(&cluster), connect_to_leader(&cluster));
+    let add = addition(&cluster, 2);
+    let remove = removal(&cluster, 3);
+    let mut first = connect_to_leader(&cluster);
+    let mut second = connect_to_leader(&cluster);
     thread::scope(|scope| {
         let adding = scope.spawn(|| {
             let mut responses = std::iter::repeat_with(|| first.call(0, &add).error_code);

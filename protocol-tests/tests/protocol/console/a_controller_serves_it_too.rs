@@ -263,7 +263,8 @@ fn wait_for_failure(console: &Console, cause: &str) {
 }
 
 fn add_listener_for_nodes(broker: &mut Broker) {
-    let (own, port) = (broker.bootstrap(), free_port());
+    let own = broker.bootstrap();
+    let port = free_port();
     broker.set_option(
         "listeners",
         &format!("PLAINTEXT://{own},NODES://127.0.0.1:{port}"),
@@ -308,10 +309,8 @@ fn it_is_closed_if_only_the_brokers_have_logins() {
     console.wait_until_open();
     console.wait_for("session", json!({}), |_| true);
     // The server asks for the body when it has admitted the call.
-    let (mut early, body) = (
-        TcpStream::connect(&console.address).unwrap(),
-        r#"{"name":"t"}"#,
-    );
+    let mut early = TcpStream::connect(&console.address).unwrap();
+    let body = r#"{"name":"t"}"#;
     let head = "POST /api/create-topic HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\
         Content-Type: application/json\r\nExpect: 100-continue\r\nContent-Length: 12\r\n\r\n";
     early.write_all(head.as_bytes()).unwrap();

@@ -259,7 +259,8 @@ fn share_and_streams_groups_are_shown_and_reset() {
 fn records_are_decoded_through_the_registry() {
     skip_unless_barnabas!();
     let dev = DevCluster::start_with(1, &["--registry", "127.0.0.1:0"]);
-    let (console, registry) = (Console::of_dev(&dev), Registry::of_dev(&dev));
+    let console = Console::of_dev(&dev);
+    let registry = Registry::of_dev(&dev);
     assert_eq!(registry.register("a%2Fb", r#""long""#), 1);
     dev.create_topic_on("t", &[1]);
     let largest = b"\0\0\0\0\x01\xfe\xff\xff\xff\xff\xff\xff\xff\xff\x01";

@@ -46,7 +46,8 @@ fn two_brokers(options: &[(&str, &str)], has_tls: bool) -> Cluster {
 #[test]
 fn only_the_listener_between_brokers_of_a_cluster_takes_a_message() {
     skip_unless_barnabas!();
-    let (alone, with_tls) = (Broker::start(), two_brokers(&[], true));
+    let alone = Broker::start();
+    let with_tls = two_brokers(&[], true);
     for broker in [&alone, with_tls.node(1)] {
         let request = frame(9, 1, &metadata("t"));
         assert_eq!(
@@ -61,7 +62,8 @@ fn the_sender_needs_the_permissions_of_a_broker_and_is_named_in_the_audit_log() 
     skip_unless_barnabas!();
     let cluster = two_brokers(&[AUTHORIZER, acls::ALLOW_EVERYONE], false);
     cluster.create_topic_on("t", &[&[1]], &[]);
-    let (mut client, request) = (cluster.connect(1), frame(9, 1, &produce("t", -1, &[b"v"])));
+    let mut client = cluster.connect(1);
+    let request = frame(9, 1, &produce("t", -1, &[b"v"]));
     assert_eq!(execute_as_root(&mut client, &request), 0);
     assert_eq!(client.end_offset("t", 0), 1);
     let line = cluster.node(1).wait_for_log("in the name of a user");

@@ -19,7 +19,8 @@ fn rights_follow_the_authorizer_and_changes_need_them() {
         &mut client,
         &["Allow Read Topic a...", "Deny Read Topic ab"],
     );
-    let (console, user) = (stranger.log_in(ann()), json!({"principal": "User:ann"}));
+    let console = stranger.log_in(ann());
+    let user = json!({"principal": "User:ann"});
     assert_eq!(console.call("topics", json!({}))["warnings"], json!([]));
     assert_eq!(
         console.call("rights", json!({"kind": "topic", "name": "ax"}))["allowed"],

@@ -152,10 +152,8 @@ fn all_paths_of_a_port_accept_the_same_hosts() {
 #[test]
 fn beyond_loopback_it_needs_a_login_or_an_option() {
     skip_unless_barnabas!();
-    let (port, metrics) = (
-        free_port(),
-        Console::at(&format!("127.0.0.1:{}", free_port())),
-    );
+    let port = free_port();
+    let metrics = Console::at(&format!("127.0.0.1:{}", free_port()));
     let mut broker = Broker::prepare(&[("http.address", &metrics.address)]);
     broker.set_option("console.address", &format!(":{port}"));
     broker.launch();

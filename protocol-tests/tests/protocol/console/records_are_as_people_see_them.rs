@@ -20,7 +20,8 @@ fn start() -> (Broker, Connection, Console) {
         ("offsets.topic.num.partitions", "1"),
         ("transaction.state.log.num.partitions", "1"),
     ]);
-    let (registry, console) = (Registry::enable(&mut broker), Console::enable(&mut broker));
+    let registry = Registry::enable(&mut broker);
+    let console = Console::enable(&mut broker);
     broker.restart();
     registry.wait_until_open();
     console.wait_until_open();
@@ -124,10 +125,8 @@ fn a_backward_search_finds_each_match_once_and_in_order() {
     for batch in values.chunks(70) {
         client.produce("t", -1, batch);
     }
-    let (mut read, mut found) = (
-        json!({"cursor": [{"index": 0, "next": "0", "end": "3000"}], "span": 1}),
-        Vec::new(),
-    );
+    let mut read = json!({"cursor": [{"index": 0, "next": "0", "end": "3000"}], "span": 1});
+    let mut found = Vec::new();
     while read["cursor"][0]["end"] != "0" {
         read = console.call("records", json!({"topic": "t", "cursor": read["cursor"], "span": read["span"], "limit": 7, "filter": {"text": "hit"}}));
         assert!(rows(&read["records"]).len() <= 7);

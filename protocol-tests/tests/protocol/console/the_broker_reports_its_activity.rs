@@ -23,7 +23,8 @@ fn a_node_without_a_console_reports_from_the_first_question_on() {
     skip_unless_barnabas!();
     let nodes = [Roles::Both, Roles::Broker].map(|it| (BrokerKind::Barnabas, it));
     let mut cluster = Cluster::prepare(&nodes, &[]);
-    let (own, other) = (cluster.ids()[0], cluster.ids()[1]);
+    let own = cluster.ids()[0];
+    let other = cluster.ids()[1];
     let console = Console::enable(cluster.node_mut(own));
     cluster.start_all();
     console.wait_until_open();
@@ -71,7 +72,8 @@ fn a_node_without_a_console_reports_from_the_first_question_on() {
 fn a_rebalance_names_its_cause_and_the_late_member() {
     skip_unless_barnabas!();
     let (broker, console) = Console::start(SETTINGS);
-    let (mut first, mut second) = (Connection::open(&broker), Connection::open(&broker));
+    let mut first = Connection::open(&broker);
+    let mut second = Connection::open(&broker);
     first.create_topic("t", 1);
     commit(&mut first, "g", "t", 0);
     let join = JoinGroupRequest::default()

@@ -82,7 +82,8 @@ fn a_search_through_1_gb_takes_little_memory_and_hardly_delays_a_producer() {
     }
     client.produce("large", -1, &[b"needle"]);
     std::process::Command::new("sync").status().unwrap();
-    let (before, mut delays) = (broker.peak_mib(), [Vec::new(), Vec::new()]);
+    let before = broker.peak_mib();
+    let mut delays = [Vec::new(), Vec::new()];
     for _ in 0..3 {
         let began = Instant::now();
         delays[1].extend(delays_during(&mut client, || {
@@ -120,7 +121,8 @@ fn a_tab_that_stops_reading_holds_nothing() {
     };
     let call = json!({"topic": "t", "cursor": [{"index": 0, "next": "0", "end": "1"}], "limit": 1, "whole": true});
     console.call("records", call.clone());
-    let (before, body) = (files(), call.to_string());
+    let before = files();
+    let body = call.to_string();
     let mut tab = TcpStream::connect(&console.address).unwrap();
     let headers = ["Host: localhost", "Content-Type: application/json"];
     let request = http::request("POST /api/records", &headers, &body);

@@ -148,7 +148,8 @@ fn a_partition_whose_records_are_deleted_needs_no_offset() {
     skip_unless_barnabas!();
     let nodes = [Roles::Both, Roles::Broker].map(|it| (BrokerKind::Barnabas, it));
     let mut cluster = Cluster::prepare(&nodes, &[("offsets.topic.num.partitions", "1")]);
-    let (own, other) = (cluster.ids()[0], cluster.ids()[1]);
+    let own = cluster.ids()[0];
+    let other = cluster.ids()[1];
     let console = Console::enable(cluster.node_mut(own));
     let metrics = MetricsEndpoint::enable(cluster.node_mut(own));
     cluster.start_all();

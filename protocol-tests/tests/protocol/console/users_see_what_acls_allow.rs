@@ -66,7 +66,8 @@ fn a_session_ends_with_a_logout_or_a_new_password() {
         "invalid"
     );
     broker.wait_for_log("Failed authentication");
-    let (first, second) = (stranger.log_in(ann()), stranger.log_in(ann()));
+    let first = stranger.log_in(ann());
+    let second = stranger.log_in(ann());
     first.call("logout", json!({}));
     assert_eq!(first.failure("topics", json!({})), "login_needed");
     assert_eq!(second.call("session", json!({}))["user"], "User:ann");
@@ -95,7 +96,9 @@ fn no_answer_names_what_the_acls_hide() {
     );
     let console = stranger.log_in(ann());
     for refusals in [vec![], vec!["open"]] {
-        let (none, topic, group) = (json!({}), json!({"name": "open"}), json!({"id": "open"}));
+        let none = json!({});
+        let topic = json!({"name": "open"});
+        let group = json!({"id": "open"});
         let plan = json!({"id": "open", "to": "latest"});
         let lists = ["cluster", "topics", "groups", "clients", "refusals"].map(|it| (it, &none));
         for (name, arguments) in [

@@ -63,11 +63,9 @@ fn the_image_has_authorities_for_an_issuer_with_https() {
     let Some(mut project) = Project::new() else {
         return;
     };
-    let (port, more) = (
-        free_port(),
-        "KAFKA_LISTENER_NAME_HOST_SASL_ENABLED_MECHANISMS=PLAIN,OAUTHBEARER \
-         KAFKA_SASL_OAUTHBEARER_JWKS_ENDPOINT_URL=https://127.0.0.1:1/keys",
-    );
+    let port = free_port();
+    let more = "KAFKA_LISTENER_NAME_HOST_SASL_ENABLED_MECHANISMS=PLAIN,OAUTHBEARER \
+         KAFKA_SASL_OAUTHBEARER_JWKS_ENDPOINT_URL=https://127.0.0.1:1/keys";
     let mut options = variables(&format!("{NODE} {more}"), port);
     options.push(format!(
         "--env=KAFKA_SASL_JAAS_CONFIG={PLAIN_MODULE} username=node password=secret user_node=secret \
@@ -94,10 +92,8 @@ fn a_mounted_jaas_file_serves_the_node_its_health_check_and_the_tools() {
     fs::write(project.path("secrets/jaas.conf"), file).unwrap();
     let properties = "security.protocol=SASL_PLAINTEXT\nsasl.mechanism=PLAIN\n";
     fs::write(project.path("secrets/client.properties"), properties).unwrap();
-    let (port, more) = (
-        free_port(),
-        "KAFKA_LOG_DIRS=/data KAFKA_OPTS=-Djava.security.auth.login.config=/etc/kafka/secrets/jaas.conf",
-    );
+    let port = free_port();
+    let more = "KAFKA_LOG_DIRS=/data KAFKA_OPTS=-Djava.security.auth.login.config=/etc/kafka/secrets/jaas.conf";
     let mut options = variables(&format!("{NODE} {more}"), port);
     options.push("--tmpfs=/data:size=4m,mode=1777".to_owned());
     project.start_with("broker", Some((port, 9092)), options, &[]);
@@ -188,13 +184,11 @@ fn bitnamis_password_files_create_scram_users_only_at_the_first_start() {
         )
         .unwrap();
     }
-    let (port, files) = (
-        free_port(),
-        "
+    let port = free_port();
+    let files = "
         KAFKA_CLIENT_USERS=alice
         KAFKA_CLIENT_PASSWORDS_FILE=/etc/kafka/secrets/client
-        KAFKA_INTER_BROKER_PASSWORD_FILE=/etc/kafka/secrets/node",
-    );
+        KAFKA_INTER_BROKER_PASSWORD_FILE=/etc/kafka/secrets/node";
     let node = NODE
         .replace("KAFKA_SASL_ENABLED_MECHANISMS=PLAIN", "")
         .replace("KAFKA_", "KAFKA_CFG_");
@@ -221,10 +215,8 @@ fn the_profile_secure_runs_with_the_files_of_scripts_secrets() {
     let Some(mut project) = Project::new() else {
         return;
     };
-    let (repository, here) = (
-        Path::new(env!("CARGO_MANIFEST_DIR")).join(".."),
-        project.path("compose"),
-    );
+    let repository = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
+    let here = project.path("compose");
     fs::create_dir(&here).unwrap();
     let mut script = Command::new(repository.join("scripts/secrets"));
     run("scripts/secrets", script.current_dir(&here), b"", LIMIT).expect_success();
@@ -290,7 +282,8 @@ fn start_profile(project: &mut Project, file: &Value, profile: &str, directory: 
     let text = |value: &Value| value.as_str().unwrap().to_owned();
     let services = file["services"].as_object().unwrap().iter();
     let start = |(name, service): (&String, &Value)| {
-        let (published, port) = (text(&service["ports"][0]), free_port());
+        let published = text(&service["ports"][0]);
+        let port = free_port();
         let (outer, inner) = published.split_once(':').unwrap();
         let variables = service["environment"]
             .as_object()

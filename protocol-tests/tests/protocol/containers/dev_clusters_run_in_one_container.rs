@@ -23,7 +23,8 @@ fn clients_reach_all_nodes_through_the_published_ports() {
         let printed = docker(&["port", container.id(), port]).expect_success();
         printed.text().trim().rsplit(':').next().unwrap().to_owned()
     };
-    let (first, second) = (mapped("9092"), mapped("9093"));
+    let first = mapped("9092");
+    let second = mapped("9093");
     let address = format!("127.0.0.1:{}", mapped("9404"));
     let control = HttpServer { address };
     let post = |path, body: &str| {

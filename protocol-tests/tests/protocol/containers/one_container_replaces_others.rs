@@ -44,7 +44,8 @@ fn the_compose_example_keeps_the_addresses_of_three_services() {
     ));
     project.start_with("kafka", None, options, &[]);
     project.start_with("application", None, Vec::new(), &["sleep", "600"]);
-    let (kafka, application) = (&project.containers[0], &project.containers[1]);
+    let kafka = &project.containers[0];
+    let application = &project.containers[1];
     kafka.wait_until_started();
     let former =
         |name: &str| text(&before["console"]["environment"][format!("KAFKA_CLUSTERS_0_{name}")]);

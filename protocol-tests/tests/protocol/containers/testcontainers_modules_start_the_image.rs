@@ -87,7 +87,8 @@ fn expect_containers(language: &str, count: usize, program: impl Fn() -> Command
     // the file exists. On a busy machine, the engine may not have written it by then
     // (testcontainers-java, issue 11682). No image can prevent that.
     if (!output.status.success() || read != count) && ran_unfinished_script(&events) {
-        let (events, errors) = (events.output(), output.stderr);
+        let events = events.output();
+        let errors = output.stderr;
         set_up_failed(format!(
             "a start script was unfinished:\n{events}\n{errors}"
         ));

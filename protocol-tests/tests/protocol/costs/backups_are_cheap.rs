@@ -74,7 +74,8 @@ fn measure_orders(store: Option<&Minio>) -> [f64; 4] {
 
     let pids = [1, 2, 3].map(|id| cluster.node(id).process().pid());
     let cpu = || working_cpu_time(&pids).unwrap().div_duration_f64(PHASE);
-    let (start, mut commit_ms) = (cpu(), 0.0);
+    let start = cpu();
+    let mut commit_ms = 0.0;
     orders.run_beside(ORDERS_PER_SECOND, PHASE, || {
         commit_ms = p99_of_commits_ms(&mut cluster.connect(coordinator));
     });
@@ -90,7 +91,8 @@ fn measure_orders(store: Option<&Minio>) -> [f64; 4] {
 /// Each time counts from when the commit was due, so a stall delays all that are due during it.
 fn p99_of_commits_ms(client: &mut Connection) -> f64 {
     let mut producer = TransactionalProducer::init(client, "billing", TransactionVersion::V2);
-    let (start, interval) = (Instant::now(), PHASE / COMMITS_PER_PHASE);
+    let start = Instant::now();
+    let interval = PHASE / COMMITS_PER_PHASE;
     let mut times = Vec::from_iter((1..=COMMITS_PER_PHASE).map(|number| {
         let due = start + interval * number;
         // A record that comes before the markers of the previous transaction would wait for a retry.
@@ -111,7 +113,8 @@ fn a_restore_within_256_mib_has_half_the_rate_of_a_download() {
     let (Some(store), Ok(memory)) = (Minio::start(), MemoryLimit::new("restore", 256 << 20)) else {
         return skip("this needs MinIO, and root for a control group");
     };
-    let (mut broker, mut random) = (Broker::start(), SeededRandom::from_seed(1));
+    let mut broker = Broker::start();
+    let mut random = SeededRandom::from_seed(1);
     Connection::open(&broker).create_topic_with_leaders(TOPIC, 10);
     let value = Vec::from_iter((0..12_500).flat_map(|_| random.next_u64().to_le_bytes()));
     (0..RESTORED_MB).for_each(|_| write_to_each(&broker, 10, &value));
@@ -169,7 +172,8 @@ fn measure_partitions(store: &Minio, partitions: i32) -> [f64; 3] {
     broker.wait_for_log(UP_TO_DATE);
     // Each write directly follows a cut, so the next one has all of it.
     let [cut, objects] = medians(ROUNDS, |_| {
-        let (before, from) = (store.objects(), broker.process().line_count());
+        let before = store.objects();
+        let from = broker.process().line_count();
         write_to_each(&broker, partitions, &[0; 100]);
         let line = broker
             .process()

@@ -91,8 +91,10 @@ fn a_scrape_of_ten_thousand_partitions_takes_under_100_ms() {
         .windows(2)
         .map(|it| it[1] - it[0])
         .fold(1.0, f64::min);
-    let (start, text) = (Instant::now(), endpoint.text());
-    let (lines, elapsed) = (text.lines().count(), start.elapsed());
+    let start = Instant::now();
+    let text = endpoint.text();
+    let lines = text.lines().count();
+    let elapsed = start.elapsed();
     println!(
         "{least} s of CPU time, {elapsed:?} for {lines} lines of {} bytes",
         text.len()
@@ -186,7 +188,8 @@ fn series_and_memory_return_after_topics_groups_and_clients_have_gone() {
     };
     come_and_go(&broker, endpoint, 0..ROUND);
     come_and_go(&broker, endpoint, ROUND..2 * ROUND);
-    let (series_before, before) = (series(), broker.anonymous_bytes());
+    let series_before = series();
+    let before = broker.anonymous_bytes();
     let mut sizes = Vec::new();
     for first in (2 * ROUND..2 * ROUND + total).step_by(ROUND) {
         come_and_go(&broker, endpoint, first..first + ROUND);

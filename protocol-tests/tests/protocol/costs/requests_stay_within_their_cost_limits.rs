@@ -139,10 +139,8 @@ fn a_waiting_fetch_gets_all_partitions_of_a_produce_with_few_system_calls() {
     let mut fetch = wire::fetch("t", 0)
         .with_min_bytes(1)
         .with_max_wait_ms(10_000);
-    let (batches, positions) = (
-        &mut produce.topic_data[0].partition_data,
-        &mut fetch.topics[0].partitions,
-    );
+    let batches = &mut produce.topic_data[0].partition_data;
+    let positions = &mut fetch.topics[0].partitions;
     for index in 1..4 {
         batches.push(batches[0].clone().with_index(index));
         positions.push(positions[0].clone().with_partition(index));
@@ -257,7 +255,8 @@ fn a_produced_byte_is_copied_twice_and_a_fetched_byte_never() {
     let wanted = 64 << 20;
     let drain = fetch_load(&load, wanted);
     let (through, around) = copied_and_sent_bytes(&broker, || consume::run(&drain).map(|_| ()));
-    let (through, around) = (through / wanted as f64, around / wanted as f64);
+    let through = through / wanted as f64;
+    let around = around / wanted as f64;
     println!("{through:.4} bytes through the process for each byte fetched, {around:.3} around it");
     assert!(through < 0.001 && (1.0..1.05).contains(&around));
 }
@@ -333,7 +332,8 @@ impl Baseline {
     /// Stops a node that has counted [`REQUESTS`], and allows a tenth more than the baseline.
     fn is_met_by(&self, node: &mut Broker) -> bool {
         let each = stop_and_read_counts(node).unwrap().per_request(REQUESTS);
-        let (what, ratio) = (self.what, each.instructions / self.instructions);
+        let what = self.what;
+        let ratio = each.instructions / self.instructions;
         println!(
             "note: {what}: {:.0} instructions ({ratio:.3} of the baseline), {:.1} allocations",
             each.instructions, each.allocations
@@ -380,7 +380,8 @@ fn fetch_meets(
     start_under_callgrind(broker);
     produce::run(filled).unwrap();
     let mut load = fetch_load(filled, REQUESTS * fetch_bytes as u64);
-    (load.fetch_bytes, load.tls) = (fetch_bytes, filled.tls.clone());
+    load.fetch_bytes = fetch_bytes;
+    load.tls = filled.tls.clone();
     count_second_run(&[broker], || consume::run(&load).map(drop)).unwrap();
     baseline.is_met_by(broker)
 }
@@ -474,7 +475,8 @@ fn replication_takes_few_instructions_and_allocations() {
         partition: 0,
     }];
     let mut load = ProduceLoad::new(cluster.node(1).port(), targets, Batch::new(1024, 1));
-    (load.acks, load.requests) = (-1, REQUESTS);
+    load.acks = -1;
+    load.requests = REQUESTS;
     let replicas = [cluster.node(1), cluster.node(2)];
     count_second_run(&replicas, || produce::run(&load).map(drop)).unwrap();
     let first = FOLLOWER.is_met_by(cluster.node_mut(2));

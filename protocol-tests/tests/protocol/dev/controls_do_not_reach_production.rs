@@ -208,7 +208,8 @@ fn data_that_a_normal_node_has_used_is_never_reset() {
 #[test]
 fn a_log_directory_in_any_place_that_a_reset_deletes_prevents_it() {
     skip_unless_barnabas!();
-    let (data, outside) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+    let data = tempfile::tempdir().unwrap();
+    let outside = tempfile::tempdir().unwrap();
     let arguments = ["--data-dir", utf8(data.path())];
     let dev = DevCluster::start_with(1, &arguments);
     let format = |dir: &Path| {

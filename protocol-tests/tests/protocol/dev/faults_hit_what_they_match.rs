@@ -61,7 +61,9 @@ fn nothing_is_written_to_a_hit_partition_and_the_others_are_served() {
     assert_eq!([0, 1].map(|it| client.end_offset("orders", it)), [4, 2]);
 
     let mut expected: Value = rule.parse().unwrap();
-    (expected["id"], expected["skipped"], expected["hits"]) = (1.into(), 1.into(), 2.into());
+    expected["id"] = 1.into();
+    expected["skipped"] = 1.into();
+    expected["hits"] = 2.into();
     assert_eq!(cluster.get("/faults"), json!({"faults": [expected]}));
     assert_eq!(cluster.delete(&fault), expected);
     cluster
@@ -130,7 +132,8 @@ fn a_delay_keeps_the_order_and_ends_with_its_rule_or_its_node() {
     let (cluster, mut admin) = start();
     let hold = || {
         let rule = r#"{"match":{"api":"Produce"},"delay_ms":3600000}"#;
-        let (fault, mut client) = (add(&cluster, rule), cluster.connect(1));
+        let fault = add(&cluster, rule);
+        let mut client = cluster.connect(1);
         let metadata = frame(12, 2, &wire::metadata("orders"));
         let frames = [frame(9, 1, &produce(1)), metadata];
         client.send(&frames.concat()).unwrap();
@@ -198,7 +201,8 @@ fn faults_reach_the_partitions_of_a_fetch_session_and_keep_the_session() {
         let throttled = client.call(version, &full);
         assert_eq!((results(&throttled), throttled.session_id), (vec![], 0));
 
-        let (session, mut epoch) = (client.call(version, &full).session_id, 0);
+        let session = client.call(version, &full).session_id;
+        let mut epoch = 0;
         let mut next = |max_wait_ms| -> FetchRequest {
             epoch += 1;
             let request = full.clone().with_topics(Vec::new());
@@ -284,7 +288,8 @@ fn traffic_between_nodes_is_exempt_and_a_rule_can_name_a_node() {
     let ids = (0..).map(|number| format!("payments-{number}"));
     let mut ids = ids.map(|id| (transactions::find_coordinator(&mut client, 1, &id), id));
     let (coordinator, id) = ids.find(|(node, _)| *node != leader).unwrap();
-    let (mut coordinator, mut leader) = (cluster.connect(coordinator), cluster.connect(leader));
+    let mut coordinator = cluster.connect(coordinator);
+    let mut leader = cluster.connect(leader);
     let mut producer = TransactionalProducer::init(&mut coordinator, &id, TransactionVersion::V2);
     producer.send(&mut leader, "orders", 0, "first");
     producer.commit(&mut coordinator);

@@ -75,7 +75,8 @@ fn no_acknowledged_record_is_lost_while_the_only_replica_moves() {
     let is_done = AtomicBool::new(false);
     let acknowledged = thread::scope(|scope| {
         let writer = scope.spawn(|| {
-            let (mut clients, mut acknowledged) = ([1, 2, 3].map(|id| dev.connect(id)), Vec::new());
+            let mut clients = [1, 2, 3].map(|id| dev.connect(id));
+            let mut acknowledged = Vec::new();
             for n in (0..20_000).take_while(|n| *n < 3 || !is_done.load(Ordering::Relaxed)) {
                 if clients[n % 3].try_produce("t", n.to_string().as_bytes()) == 0 {
                     acknowledged.push(n.to_string());

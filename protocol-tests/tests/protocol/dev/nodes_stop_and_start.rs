@@ -56,7 +56,8 @@ fn every_running_node_names_the_new_leader_when_the_call_returns() {
     let dev = DevCluster::start_with(3, &["--override", "broker.session.timeout.ms=600000"]);
     let mut leader = create_topic(&dev, "t");
     for (mode, state) in [("crash", "crashed"), ("orderly", "stopped")].repeat(2) {
-        let (former, mut client) = (leader, dev.connect(leader));
+        let former = leader;
+        let mut client = dev.connect(leader);
         client.produce("t", -1, &[mode.as_bytes()]);
         assert_eq!(stop(&dev, former, mode), state);
         client.expect_closed("a stop");
@@ -158,7 +159,8 @@ fn a_frozen_node_is_silent_and_answers_after_its_start() {
     let heartbeats = ["--override", "broker.heartbeat.interval.ms=100"];
     let dev = DevCluster::start_with(2, &[session, heartbeats].concat());
     let frozen = create_topic(&dev, "t");
-    let (other, mut client) = (3 - frozen, dev.connect(frozen));
+    let other = 3 - frozen;
+    let mut client = dev.connect(frozen);
     client.produce("t", -1, &[b"before"]);
     assert_eq!(stop(&dev, frozen, "freeze"), "frozen");
     let request = wire::frame(3, 7, &wire::api_versions());

@@ -60,7 +60,8 @@ fn many_resets_with_live_clients_use_no_more_than_one() {
     skip_unless_barnabas!();
     let rounds = std::env::var("PROTOCOL_TESTS_RESETS").map_or(30, |it| it.parse().unwrap());
     let dev = DevCluster::start(1);
-    let (listed, pid) = (dev.get("/nodes"), dev.process.pid());
+    let listed = dev.get("/nodes");
+    let pid = dev.process.pid();
     let usage = || {
         let number = |label| measure::proc_number(&format!("/proc/{pid}/status"), label).unwrap();
         let counts = [
@@ -71,7 +72,8 @@ fn many_resets_with_live_clients_use_no_more_than_one() {
         ];
         (counts, number("RssAnon:") << 10)
     };
-    let (mut producer_ids, mut topic_ids) = (BTreeSet::new(), BTreeSet::new());
+    let mut producer_ids = BTreeSet::new();
+    let mut topic_ids = BTreeSet::new();
     let mut round = || {
         let (producer, topic_id) = fill(&dev);
         assert!(producer_ids.insert(producer.id.0) && topic_ids.insert(topic_id));
@@ -87,7 +89,8 @@ fn many_resets_with_live_clients_use_no_more_than_one() {
     let mut survivor = start_python_script_at("survivor.py", &dev.bootstrap, &["live"]);
     for number in 1..rounds {
         if number % (rounds / 3) == 1 {
-            let (value, from) = (format!("round-{number}"), survivor.line_count());
+            let value = format!("round-{number}");
+            let from = survivor.line_count();
             survivor.write_line(&value);
             let line = survivor.wait_for_line(from, |it| it.starts_with(&value), LIMIT);
             assert_eq!(line, format!("{value} 0"));

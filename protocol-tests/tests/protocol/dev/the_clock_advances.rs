@@ -164,7 +164,8 @@ fn a_record_ages_only_by_later_jumps_whatever_its_timestamp() {
         timestamp,
         ..record(0, b"v")
     };
-    let (ahead, behind) = (now_ms() + 10 * MINUTE, now_ms() - HOUR);
+    let ahead = now_ms() + 10 * MINUTE;
+    let behind = now_ms() - HOUR;
     write(&mut client, "t", at(ahead));
     advance(&dev, 4 * DAY);
     write(&mut client, "t", at(behind));
@@ -202,7 +203,8 @@ fn compaction_keeps_to_its_lag_and_removes_tombstones() {
     create_topic(&mut client, "t", &options);
     let mut offsets_after = |records: &[(&'static str, bool)], jump_ms| {
         for (key, has_value) in records {
-            let (key, value) = (Some(Bytes::from(*key)), has_value.then(|| Bytes::from("v")));
+            let key = Some(Bytes::from(*key));
+            let value = has_value.then(|| Bytes::from("v"));
             write(
                 &mut client,
                 "t",
@@ -214,7 +216,8 @@ fn compaction_keeps_to_its_lag_and_removes_tombstones() {
             );
         }
         advance(&dev, jump_ms);
-        let (mut offsets, mut next) = (Vec::new(), 0);
+        let mut offsets = Vec::new();
+        let mut next = 0;
         while next < client.end_offset("t", 0) {
             let records;
             (records, next) = client.fetch_with_next_offset("t", next);

@@ -83,7 +83,8 @@ fn the_next_run_removes_only_the_temporary_data_of_killed_processes() {
     let first = DevCluster::start(1);
     let place = first.temporary.path();
     let start_beside = |arguments: &[&str]| {
-        let (dev, mut shell) = (DevCluster::command(1), Command::new("sh"));
+        let dev = DevCluster::command(1);
+        let mut shell = Command::new("sh");
         shell.args(["-c", r#"export TMPDIR="$0"; exec "$@""#, utf8(place)]);
         shell.arg(dev.get_program()).args(dev.get_args());
         DevCluster::start_command(without_kafka_variables(shell.args(arguments)))
@@ -119,7 +120,8 @@ fn a_log_that_is_not_read_holds_nothing_up() {
     run("mkfifo", Command::new("mkfifo").arg(&path), b"", LIMIT).expect_success();
     // With both ends, opening does not wait for the writer.
     let pipe = fs::File::options().read(true).write(true).open(&path);
-    let (dev, mut shell) = (DevCluster::command(3), Command::new("sh"));
+    let dev = DevCluster::command(3);
+    let mut shell = Command::new("sh");
     shell.args(["-c", r#"exec "$@" 2>"$0""#, utf8(&path)]);
     shell.arg(dev.get_program()).args(dev.get_args());
     let dev = DevCluster::start_command(without_kafka_variables(&mut shell));
@@ -151,7 +153,8 @@ fn a_given_directory_keeps_the_cluster_and_its_used_producer_ids() {
     dev.post("/reset", "{}");
     let leader = create_topic(&dev, "t");
     dev.connect(leader).produce("t", -1, &[b"kept"]);
-    let (id, used) = (dev.get("/nodes")["cluster_id"].clone(), producer_id(&dev));
+    let id = dev.get("/nodes")["cluster_id"].clone();
+    let used = producer_id(&dev);
     assert!(refused(2, &arguments).contains("in use by another process"));
     for signal in [Signal::SIGTERM, Signal::SIGKILL] {
         dev.end_with(signal);

@@ -26,11 +26,13 @@ fn each_route_has_a_curl_line_and_all_lines_succeed() {
     let cluster = DevCluster::start_command(command.env("KAFKA_CREATE_TOPICS", TOPICS));
     let mut members = Vec::new();
     for line in &lines {
-        match line.contains("$C/wait") || line.contains("$C/sessions") {
-            true if members.is_empty() => members = start_application(&cluster),
-            true => {}
+        if line.contains("$C/wait") || line.contains("$C/sessions") {
+            if members.is_empty() {
+                members = start_application(&cluster);
+            }
+        } else {
             // A later line advertises ports that belong to no broker.
-            false => members.clear(),
+            members.clear();
         }
         let script =
             format!("curl() {{ command curl --noproxy '*' -sS --fail-with-body \"$@\"; }}\n{line}");

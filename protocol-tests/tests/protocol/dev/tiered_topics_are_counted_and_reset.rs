@@ -62,7 +62,8 @@ impl Place {
     }
 
     fn take_over(&self, dev: &DevCluster) {
-        let (option, address) = (self.store_option(), format!("127.0.0.1:{}", dev.port(1)));
+        let option = self.store_option();
+        let address = format!("127.0.0.1:{}", dev.port(1));
         let arguments = [
             "take-over",
             "--execute",
@@ -202,7 +203,8 @@ fn a_reset_changes_nothing_while_the_store_fails() {
 fn a_moved_store_prevents_a_reset_and_a_deleted_one_does_not() {
     skip_unless_barnabas!();
     let place = Place::new();
-    let (dev, away) = (place.start(&[]), place.0.path().join("away"));
+    let dev = place.start(&[]);
+    let away = place.0.path().join("away");
     write_remote_records(&dev);
     dev.post("/nodes/1/stop", "{}");
     fs::rename(place.store(), &away).unwrap();
@@ -221,7 +223,8 @@ fn a_moved_store_prevents_a_reset_and_a_deleted_one_does_not() {
 #[test]
 fn a_cluster_with_a_given_id_is_not_reset_while_it_is_behind_its_store() {
     skip_unless_barnabas!();
-    let (place, id) = (Place::new(), [("CLUSTER_ID", "q1Sh-9_ISia_zwGINzRvyQ")]);
+    let place = Place::new();
+    let id = [("CLUSTER_ID", "q1Sh-9_ISia_zwGINzRvyQ")];
     let mut with_data = place.command();
     with_data
         .envs(id)

@@ -105,7 +105,8 @@ fn a_record_counts_from_its_response_on() {
     let dev = DevCluster::start(3);
     dev.create_topic_on("t", &[1, 2, 3]);
     dev.post("/leaders", r#"{"transactional_id":"x","node":2}"#);
-    let (mut leader, mut coordinator) = (dev.connect(1), dev.connect(2));
+    let mut leader = dev.connect(1);
+    let mut coordinator = dev.connect(2);
     let mut producer = TransactionalProducer::init(&mut coordinator, "x", V2);
     let consumed = json!({"for": "consumed", "group": "g", "topics": ["t"]});
     let records = json!({"for": "records", "topic": "t", "count": 99});

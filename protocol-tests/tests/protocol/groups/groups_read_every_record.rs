@@ -291,7 +291,8 @@ fn wait_until_each_member_reads(members: &[GroupMember]) {
 /// At the time limit, the checks of the events name what is missing.
 fn wait_until_all_is_committed(broker: &Broker) -> usize {
     const PATIENCE: Duration = Duration::from_secs(10);
-    let (mut client, mut added) = (Connection::open(broker), 0);
+    let mut client = Connection::open(broker);
+    let mut added = 0;
     for _ in 0..LIMIT.as_secs() / PATIENCE.as_secs() {
         let ends = log_end_offsets(&mut client);
         let is_done = || (committed_offsets(&mut client) == ends).then_some(());
@@ -330,7 +331,8 @@ fn check_offsets_in_stock_tools(broker: &Broker) {
     let printed = run_tool(broker, "kafka-get-offsets", &["--topic", "t"]);
     let parse = |line: &str| {
         let mut parts = line.rsplit(':');
-        let (end, partition) = (parts.next()?, parts.next()?);
+        let end = parts.next()?;
+        let partition = parts.next()?;
         Some((partition.parse().ok()?, end.parse().ok()?))
     };
     let ends: BTreeMap<i32, i64> = printed.lines().filter_map(parse).collect();
@@ -538,7 +540,8 @@ fn check_partitions_have_one_owner(diaries: &[MemberEvents]) {
     for (partition, mut spans) in held {
         spans.sort_unstable();
         for pair in spans.windows(2) {
-            let ((_, until, one), (from, _, other)) = (pair[0], pair[1]);
+            let (_, until, one) = pair[0];
+            let (from, _, other) = pair[1];
             assert!(
                 one == other || from >= until,
                 "partition {partition} was owned by member {one} until {until} and by member {other} from {from}"

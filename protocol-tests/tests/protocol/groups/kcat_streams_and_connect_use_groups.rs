@@ -89,7 +89,8 @@ fn kcat_members_share_partitions_and_continue_at_committed_offsets() {
 fn records_read_by(member: &RunningProgram) -> Vec<(i32, usize)> {
     let parse = |line: String| {
         let mut words = line.split(' ');
-        let (partition, _, value) = (words.next()?, words.next()?, words.next()?);
+        let partition = words.next()?;
+        let value = words.nth(1)?;
         Some((partition.parse().ok()?, value.parse().ok()?))
     };
     member.lines().into_iter().filter_map(parse).collect()
@@ -343,7 +344,8 @@ fn kafka_connect_copies_a_file_through_a_topic() {
     let broker = Broker::start_with(SETTINGS);
     let directory = broker.directory().join("connect");
     fs::create_dir(&directory).expect("a directory");
-    let (from, to) = (directory.join("from.txt"), directory.join("to.txt"));
+    let from = directory.join("from.txt");
+    let to = directory.join("to.txt");
     let configs = connect_configs(&broker, &directory);
     for round in 1..=2 {
         fs::write(&from, lines_of_numbers(0..100 * round)).expect("the source can be written to");

@@ -75,7 +75,8 @@ macro_rules! committed_offsets {
     ($group:ident) => {{
         let topics = $group.topics.into_iter();
         let offsets = topics.flat_map(|topic| topic.partitions).map(|it| {
-            let (index, offset) = (it.partition_index, it.committed_offset);
+            let index = it.partition_index;
+            let offset = it.committed_offset;
             let metadata = it.metadata.map(|text| text.to_string());
             let epoch = it.committed_leader_epoch;
             (index, offset, epoch, metadata, it.error_code)

@@ -155,7 +155,8 @@ impl Manifest {
 #[test]
 fn the_objects_refer_to_each_other_and_let_all_pods_start() {
     let manifest = Manifest::read();
-    let (set, service) = (manifest.set(), &manifest.objects["Service"]);
+    let set = manifest.set();
+    let service = &manifest.objects["Service"];
     assert_eq!(set["serviceName"], service["metadata"]["name"]);
     assert_eq!(service["spec"]["clusterIP"], "None");
     assert_eq!(service["spec"]["publishNotReadyAddresses"], true);

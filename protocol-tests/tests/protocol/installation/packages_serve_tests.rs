@@ -218,7 +218,8 @@ fn the_tarball_serves_go() {
 #[test]
 fn applications_pass_200_tests_beside_two_busy_processes() {
     skip_unless_barnabas!();
-    let (python, java) = (Project::python(), Project::java());
+    let python = Project::python();
+    let java = Project::java();
     let _busy = [(); 2].map(|()| {
         RunningProgram::start("a busy process", &mut python.shell("while :; do :; done"))
     });

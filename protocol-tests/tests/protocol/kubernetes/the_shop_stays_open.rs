@@ -87,7 +87,8 @@ fn while_the_cluster_rolls_grows_and_shrinks() {
 /// Moves the passwords of the shop's users to a Secret, and returns the values.
 fn declare_shop(cluster: &Kubernetes) -> Value {
     let read = |file| read_yaml(&cluster.shell.home().join("fixtures/shop").join(file));
-    let (topics, mut users) = (read("topics.yaml"), read("users.yaml"));
+    let topics = read("topics.yaml");
+    let mut users = read("users.yaml");
     let mut passwords =
         json!({"node": "a \"node's\" \\ $(password);\n", "admin": "password-of-admin\n"});
     for (name, user) in users["users"].as_object_mut().unwrap() {

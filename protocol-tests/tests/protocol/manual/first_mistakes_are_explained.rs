@@ -25,8 +25,10 @@ fn warnings(file: &str, arguments: &[&str]) -> Vec<String> {
 #[test]
 fn one_warning_names_what_a_first_file_changes() {
     skip_unless_barnabas!();
-    let (open, temporary) = ("all interfaces", "/tmp/kafka-logs");
-    let (listeners, dirs) = ("listeners=PLAINTEXT://:1\n", "log.dirs=data\n");
+    let open = "all interfaces";
+    let temporary = "/tmp/kafka-logs";
+    let listeners = "listeners=PLAINTEXT://:1\n";
+    let dirs = "log.dirs=data\n";
     for (file, flags, expected) in [
         ("num.partitions=3", &[][..], &[open, temporary][..]),
         (listeners, &[], &[temporary]),

@@ -27,9 +27,10 @@ fn texts_below(directory: &Path) -> Vec<(PathBuf, String)> {
         if path.is_symlink() || GENERATED.iter().any(|name| path.ends_with(name)) {
             continue;
         }
-        match path.is_dir() {
-            true => texts.extend(texts_below(&path)),
-            false => texts.extend(fs::read_to_string(&path).map(|text| (path, text))),
+        if path.is_dir() {
+            texts.extend(texts_below(&path))
+        } else {
+            texts.extend(fs::read_to_string(&path).map(|text| (path, text)))
         }
     }
     texts
@@ -79,7 +80,8 @@ fn resolves(from: &Path, link: &str) -> bool {
 
 #[test]
 fn in_all_pages() {
-    let (mut count, mut broken) = (0, Vec::new());
+    let mut count = 0;
+    let mut broken = Vec::new();
     for (path, page) in pages_below(&root()) {
         let links = links(&page);
         count += links.len();
@@ -91,7 +93,8 @@ fn in_all_pages() {
 
 #[test]
 fn in_sources_scripts_and_alerts() {
-    let (mut count, mut broken) = (0, Vec::new());
+    let mut count = 0;
+    let mut broken = Vec::new();
     for (path, text) in texts_below(&root()) {
         let is_in_link = |it: char| it.is_alphanumeric() || "/-_.#".contains(it);
         let words = text.split(|it| !is_in_link(it));

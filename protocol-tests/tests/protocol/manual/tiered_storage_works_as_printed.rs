@@ -18,7 +18,8 @@ fn a_record_moves_to_the_store_is_read_and_is_deleted() {
     let [start, write, read, switch_off] = &steps[..] else {
         panic!("the page has other commands");
     };
-    let (directory, port) = (tempfile::tempdir().unwrap(), free_port());
+    let directory = tempfile::tempdir().unwrap();
+    let port = free_port();
     let address = format!("127.0.0.1:{port}");
     let command = |line: &str| {
         let words = line.strip_prefix("barnabas ").unwrap().split_whitespace();

@@ -40,7 +40,8 @@ fn the_loss_of_one_node_fires_and_its_return_resolves() {
     skip_unless_barnabas!();
     let (mut cluster, targets) = start_three_nodes();
     let lost = cluster.active_controller();
-    let (first, second) = (lost % 3 + 1, (lost + 1) % 3 + 1);
+    let first = lost % 3 + 1;
+    let second = (lost + 1) % 3 + 1;
     let strict = [("min.insync.replicas", "3")];
     cluster.create_topic_on("strict", &[&[first, second, lost]], &strict);
     cluster.create_topic_on("tolerant", &[&[lost, first, second]], &[]);
@@ -225,7 +226,8 @@ fn a_damaged_log_and_a_failed_directory_fire() {
     let segment = fs::File::options().write(true).open(segment).unwrap();
     segment.write_all_at(b"damage", 500).unwrap();
     set_option(&mut client, "damaged", "cleanup.policy", "compact");
-    let (data, other) = (broker.log_dir(), other_dir(&broker));
+    let data = broker.log_dir();
+    let other = other_dir(&broker);
     let stopped = ("BarnabasCompactionStopped", utf8(&data));
     prometheus.expect_alerts(&[stopped]);
 
@@ -289,7 +291,8 @@ fn a_slow_disk_fires() {
 fn an_old_certificate_a_wrong_password_and_leaked_connections_fire() {
     skip_unless_barnabas!();
     let mut broker = Broker::prepare(&[]);
-    let (tls, secure) = (broker.tls_directory(), format!("127.0.0.1:{}", free_port()));
+    let tls = broker.tls_directory();
+    let secure = format!("127.0.0.1:{}", free_port());
     certificates::create(&tls);
     let renew = |days| {
         let certificate = NewCertificate {
@@ -374,7 +377,8 @@ fn an_issuer_that_is_away_fires() {
         ("sasl.enabled.mechanisms", "OAUTHBEARER"),
         ("sasl.oauthbearer.jwks.endpoint.url", &url),
     ]);
-    let (open, port) = (broker.bootstrap(), free_port());
+    let open = broker.bootstrap();
+    let port = free_port();
     let listeners = format!("PLAINTEXT://{open},SASL_PLAINTEXT://127.0.0.1:{port}");
     broker.set_option("listeners", &listeners);
     let prometheus = start_monitored(&mut broker);

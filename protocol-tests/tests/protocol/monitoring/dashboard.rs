@@ -56,6 +56,8 @@ impl Dashboard {
 
     fn expand(&self, query: &Value) -> String {
         let query = query.as_str().unwrap().to_owned();
-        (self.values.iter()).fold(query, |query, (name, value)| query.replace(name, value))
+        self.values
+            .iter()
+            .fold(query, |query, (name, value)| query.replace(name, value))
     }
 }

@@ -28,7 +28,8 @@ fn every_alert_has_a_paragraph_a_row_and_a_test() {
     let mut names = Vec::new();
     for rule in RULES.split("- alert: ").skip(1) {
         let field = |key| rule.lines().find_map(|it| it.trim().strip_prefix(key));
-        let (name, severity) = (rule.lines().next().unwrap(), field("severity: ").unwrap());
+        let name = rule.lines().next().unwrap();
+        let severity = field("severity: ").unwrap();
         let delay = field("for: ").map_or_else(|| "none".to_owned(), |it| it.replace('m', " min"));
         let anchor = name.to_lowercase();
         let row = format!("| [{name}](#{anchor}) | {severity} | {delay} |");

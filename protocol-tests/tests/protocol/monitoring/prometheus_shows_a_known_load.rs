@@ -47,7 +47,8 @@ fn totals_the_hot_partition_and_the_lag_are_right() {
     cluster.create_topic_on("orders", REPLICAS, &[]);
     // Rates need a scrape before the load.
     let prometheus = Prometheus::start(&[(JOB, &targets)]);
-    let (node, first_ms) = (cluster.node(1), now_ms() - 24 * HOUR_MS);
+    let node = cluster.node(1);
+    let first_ms = now_ms() - 24 * HOUR_MS;
     let counts = RECORDS.map(|it| it.to_string()).join(" ");
     run_client(node, &format!("write orders {first_ms} {STEP_MS} {counts}"));
     let total: u32 = RECORDS.iter().sum();

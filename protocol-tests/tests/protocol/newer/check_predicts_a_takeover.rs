@@ -279,7 +279,8 @@ fn a_file_is_checked_without_its_directories_which_are_not_created() {
 fn a_metadata_log_that_grows_during_the_check_is_not_damaged() {
     skip_unless_barnabas!();
     let node = Broker::start_with(&[]);
-    let (mut client, file) = (Connection::open(&node), node.write_properties());
+    let mut client = Connection::open(&node);
+    let file = node.write_properties();
     let checks = std::thread::spawn(move || {
         for _ in 0..10 {
             check(&["--config", utf8(&file)]).expect(0, &["unchecked: 0"]);
@@ -454,10 +455,8 @@ fn a_store_that_would_prevent_the_start_is_a_blocker_and_none_is_created() {
             "there are no keys for the bucket",
         ),
     ] {
-        let (mut command, option) = (
-            Command::new(binary()),
-            format!("remote.log.storage.url={url}"),
-        );
+        let mut command = Command::new(binary());
+        let option = format!("remote.log.storage.url={url}");
         command.env_clear();
         check_with(command, &["--config", utf8(&file), "--override", &option])
             .expect(code, &[expected]);
@@ -493,7 +492,8 @@ fn every_node_is_checked_and_a_missing_one_is_named() {
         .set_option("replica.selector.class", "a.Near");
     cluster.start_all();
     cluster.create_topic("orders", 1, 2, &[]);
-    let (broker, controller) = (cluster.node(2).bootstrap(), cluster.controller_bootstrap());
+    let broker = cluster.node(2).bootstrap();
+    let controller = cluster.controller_bootstrap();
     let both = [
         "--bootstrap-server",
         &broker,

@@ -160,10 +160,12 @@ fn the_stored_directory_of_each_release_starts_here() {
 #[test]
 fn a_used_directory_starts_here_and_goes_back() {
     skip_unless_barnabas!();
-    let (mut broker, release) = (prepare(), live_release());
+    let mut broker = prepare();
+    let release = live_release();
     take_turn(&mut broker, ApacheKafka, release, 0);
     if std::env::var_os("PROTOCOL_TESTS_RECORD").is_some() {
-        let (archive, dir) = (archive(release), broker.log_dir());
+        let archive = archive(release);
+        let dir = broker.log_dir();
         let mut tar = Command::new("tar");
         tar.args(["czSf", utf8(&archive), "-C", utf8(&dir), "."]);
         run("tar", &mut tar, b"", LIMIT).expect_success();

@@ -56,7 +56,8 @@ fn register_controller(broker: &Broker, id: i32) {
 
 fn cordon(broker: &Broker, session: &mut ToolSession) {
     let client = &mut Connection::open(broker);
-    let (data, other) = (broker.log_dir(), other_dir(broker));
+    let data = broker.log_dir();
+    let other = other_dir(broker);
     let set = |target: &str, value: &str| format!("--alter {target} --add-config {OPTION}={value}");
     let changes = [
         set("--broker-defaults", "*"),

@@ -77,7 +77,8 @@ fn newer_options_and_ranges_have_the_effects_of_kafka() {
         let mut broker = prepare_node(kind, SETTINGS);
         broker.restart();
         raise_level(&broker);
-        let (client, mut transcript) = (&mut Connection::open(&broker), Transcript::default());
+        let client = &mut Connection::open(&broker);
+        let mut transcript = Transcript::default();
         let limit = [("max.decompressed.message.bytes", "100")];
         client.call(7, &create_request("t", 1, &limit));
         wait_until("the topic has a leader", || {

@@ -291,7 +291,8 @@ fn overrides_take_precedence_over_the_configuration_file() {
 #[test]
 fn the_server_properties_of_apache_kafka_start_a_broker() {
     skip_unless_barnabas!();
-    let (port, controller_port) = (free_port(), free_port());
+    let port = free_port();
+    let controller_port = free_port();
     let settings = format!(
         "# A comment, and then as many blank lines as the stock file has.\n\n\
          node.id=1\n\

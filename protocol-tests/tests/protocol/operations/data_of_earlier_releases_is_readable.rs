@@ -105,8 +105,8 @@ fn the_data_of_each_release_is_readable() {
             broker.switch_to(*kind);
             broker.restart();
             let read = run_python_script("release_folder.py", &broker, &["read"]);
-            let (read, expected): (BTreeSet<_>, BTreeSet<_>) =
-                (read.lines().collect(), expected.lines().collect());
+            let read: BTreeSet<_> = read.lines().collect();
+            let expected: BTreeSet<_> = expected.lines().collect();
             let lost: Vec<_> = expected.difference(&read).collect();
             let new: Vec<_> = read.difference(&expected).collect();
             assert!(

@@ -19,9 +19,10 @@ fn every_file_of_tests_is_a_module_of_its_folder() {
 }
 
 fn is_declared(file: &Path) -> bool {
-    let module = match file.ends_with("mod.rs") {
-        true => file.parent().unwrap().to_owned(),
-        false => file.with_extension(""),
+    let module = if file.ends_with("mod.rs") {
+        file.parent().unwrap().to_owned()
+    } else {
+        file.with_extension("")
     };
     let declaration = format!("mod {};", module.file_name().unwrap().display());
     let folder = module.parent().unwrap();

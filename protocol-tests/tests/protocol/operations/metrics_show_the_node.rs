@@ -326,8 +326,10 @@ fn a_hanging_transaction_is_counted_and_logged_until_it_ends() {
     );
 
     let mut records = aged_records(&[1]);
-    (records[0].producer_id, records[0].producer_epoch) = (producer.id.0, producer.epoch);
-    (records[0].transactional, records[0].sequence) = (true, 0);
+    records[0].producer_id = producer.id.0;
+    records[0].producer_epoch = producer.epoch;
+    records[0].transactional = true;
+    records[0].sequence = 0;
     let mut request = wire::produce("old", -1, &[]);
     request.transactional_id = Some(producer.transactional_id.clone());
     request.topic_data[0].partition_data[0].records = Some(encode_batch(&records));

@@ -254,7 +254,8 @@ fn built_in_tools_turn_to_other_brokers_while_one_is_lost() {
     skip_unless_barnabas!();
     let mut cluster = Cluster::start_combined(3, QUICK_FAILOVER);
     let lost = find_coordinator(&mut Connection::open(cluster.any_broker()), GROUP, "g");
-    let (next, last) = (lost % 3 + 1, (lost + 1) % 3 + 1);
+    let next = lost % 3 + 1;
+    let last = (lost + 1) % 3 + 1;
     for topic in ["read", "written"] {
         cluster.create_topic_on(topic, &[&[lost, next, last]], &[]);
     }

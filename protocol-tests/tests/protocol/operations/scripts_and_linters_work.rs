@@ -329,7 +329,8 @@ fn the_cluster_script_runs_three_nodes_and_keeps_their_data() {
     let are_free = |first: &u16| {
         (*first..first + 6).all(|port| TcpListener::bind(("127.0.0.1", port)).is_ok())
     };
-    let (port, http_port) = (free_ports(6), free_ports(3));
+    let port = free_ports(6);
+    let http_port = free_ports(3);
     let mut command =
         Command::new(Path::new(env!("CARGO_MANIFEST_DIR")).join("../scripts/cluster"));
     command.arg("--binary").arg(binary());

@@ -200,7 +200,8 @@ fn no_member_falls_back_to_being_alone() {
         fs::remove_file(cluster.node(2).log_dir().join(state)).unwrap();
         for id in cluster.ids() {
             let node = cluster.node_mut(id);
-            let (data, address) = (node.log_dir(), node.bootstrap());
+            let data = node.log_dir();
+            let address = node.bootstrap();
             node.set_properties(&format!(
                 "node.id={id}\nlog.dirs={}\nlisteners=PLAINTEXT://{address}\n",
                 utf8(&data)

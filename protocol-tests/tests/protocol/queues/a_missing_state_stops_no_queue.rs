@@ -59,6 +59,7 @@ fn the_first_fetch_without_a_minimum_waits_only_for_the_load() {
     let partition = (client.create_topic_with_leaders("jobs", 1), 0);
     Member::join(&mut client, "g", &["jobs"]);
     let mut session = Session::new(&broker, "g", partition);
-    (session.min_bytes, session.max_wait_ms) = (0, FOR_EVER_MS);
+    session.min_bytes = 0;
+    session.max_wait_ms = FOR_EVER_MS;
     assert_eq!(session.fetch().error_code, 0);
 }

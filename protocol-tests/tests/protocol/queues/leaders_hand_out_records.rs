@@ -183,7 +183,8 @@ fn both_acquire_modes_send_whole_batches_also_from_the_file_after_a_restart() {
         session.max_records = 5;
         let whole = session.fetch_some();
         assert_eq!(whole.acquired, [(first..=first + 7, 1)]);
-        (session.max_records, session.is_record_limit) = (3, true);
+        session.max_records = 3;
+        session.is_record_limit = true;
         let limited = session.fetch_some();
         assert_eq!(limited.acquired, [(first + 8..=first + 10, 1)]);
         session.max_records = 1;
@@ -297,7 +298,8 @@ fn twenty_waiting_consumers_get_one_record_each() {
     let (sender, received) = mpsc::channel();
     thread::scope(|scope| {
         for session in &mut sessions {
-            (session.max_wait_ms, session.max_records) = (FOREVER_MS, 1);
+            session.max_wait_ms = FOREVER_MS;
+            session.max_records = 1;
             session.is_record_limit = true;
             scope.spawn(|| sender.send(session.fetch().acquired).unwrap());
         }

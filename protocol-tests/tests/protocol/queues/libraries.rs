@@ -116,7 +116,8 @@ impl Consumers {
         mut is_wanted: impl FnMut(&Report) -> bool,
     ) -> Report {
         let Some(report) = poll(LIMIT, || Some(self.report(topic)).filter(&mut is_wanted)) else {
-            let (group, output) = (self.library.group(topic), self.program.last_output());
+            let group = self.library.group(topic);
+            let output = self.program.last_output();
             panic!("{group}: not within {LIMIT:?}: {description}; the output:\n{output}");
         };
         report

@@ -25,7 +25,8 @@ fn sessions_keep_to_their_epochs_and_release_at_their_end() {
         set_group_options(&mut client, &group, &[EARLIEST, long_locks]);
         Member::join(&mut client, &group, &["jobs"]);
         let [mut ann, mut bob] = [(); 2].map(|()| Session::new(&broker, &group, partition));
-        (ann.version, bob.version) = (version, version);
+        ann.version = version;
+        bob.version = version;
 
         let opening = ann.try_fetch(&[(0..=0, ACCEPT)]).unwrap();
         assert_eq!(opening.error_code, INVALID_REQUEST, "B142");

@@ -251,7 +251,9 @@ fn converse(kind: BrokerKind) -> Transcript {
 }
 
 fn check_requests(it: &mut Recorder, share: Share) {
-    let (other, beyond, negative) = (Share(share.0, 1), Share(share.0, 3), Share(share.0, -1));
+    let other = Share(share.0, 1);
+    let beyond = Share(share.0, 3);
+    let negative = Share(share.0, -1);
     for (name, unfit) in [("new", other), ("unknown", beyond), ("negative", negative)] {
         it.call(&format!("read {name}"), &unfit.read(0));
         it.call(&format!("write {name}"), &unfit.write([3, 0], 0, &[]));
@@ -369,7 +371,8 @@ fn all_replicas_are_pruned_and_keep_the_state_through_failovers() {
     let mut cluster =
         Cluster::start_three_brokers(&[&QUICK_PRUNING[..], &[SHORT_SESSION]].concat());
     let topic_id = cluster.create_topic("jobs", 2, 3, &[]);
-    let (idle, busy) = (Share(topic_id, 0), Share(topic_id, 1));
+    let idle = Share(topic_id, 0);
+    let busy = Share(topic_id, 1);
     let mut leader = find_coordinator(&mut cluster.connect(1), SHARE, &idle.key());
     cluster.wait_until_in_sync(STATE_TOPIC);
     idle.begin(&mut cluster.connect(leader), 77);

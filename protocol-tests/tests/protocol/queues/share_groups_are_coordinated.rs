@@ -95,7 +95,8 @@ fn members_and_start_offsets_outlast_a_crash_and_end_with_their_group() {
 
     broker.kill();
     broker.restart();
-    let (mut client, epoch) = (Connection::open(&broker), ann.epoch);
+    let mut client = Connection::open(&broker);
+    let epoch = ann.epoch;
     wait_until("the member is loaded", || {
         ann.heartbeat(&mut client).error_code == 0
     });
@@ -120,7 +121,8 @@ fn new_members_get_partitions_with_their_first_response() {
     client.create_topic_with_leaders("jobs", 2);
     let mut first = Member::join(&mut client, "first", &["jobs"]);
     let [ann, _] = [(); 2].map(|()| {
-        let (mut member, since) = (Member::new("g", &["jobs"]), Instant::now());
+        let mut member = Member::new("g", &["jobs"]);
+        let since = Instant::now();
         assert_eq!(member.heartbeat(&mut client).heartbeat_interval_ms, 5000);
         // The coordinator stops waiting for a share coordinator that takes this long.
         let is_slow = since.elapsed() >= Duration::from_secs(3);

@@ -144,7 +144,8 @@ fn visit_level_2(broker: &Broker) {
     };
     let before = newest_snapshot();
     for (action, level) in [("upgrade", 2), ("downgrade", 1)] {
-        let (server, feature) = (broker.bootstrap(), format!("share.version={level}"));
+        let server = broker.bootstrap();
+        let feature = format!("share.version={level}");
         let arguments = ["--bootstrap-server", &server, action, "--feature", &feature];
         run_built_in_tool("features", &arguments, b"").expect_success();
     }
@@ -171,7 +172,8 @@ fn create_groups_without_members(client: &mut Connection) {
 fn a_mixed_cluster_serves_a_group_with_each_role_on_each_kind_of_broker() {
     skip_unless_barnabas!();
     KafkaRelease::V4_4.select();
-    let (ours, kafka) = (2, 3);
+    let ours = 2;
+    let kafka = 3;
     let nodes = [
         (Barnabas, Roles::Controller),
         (Barnabas, Roles::Broker),

@@ -86,7 +86,8 @@ fn the_state_topic_stays_small_beside_an_idle_group() {
     assert_eq!(idle.fetch_some().acquired, [(0..=2, 1)]);
     assert_eq!(idle.close(&[(1..=1, ACCEPT)]), 0);
 
-    (load.consumers, load.max_records) = (1, 1);
+    load.consumers = 1;
+    load.max_records = 1;
     share::run(&load).unwrap();
     assert!(client.end_offset(STATE_TOPIC, 0) > 400);
     let directory = broker.log_dir().join(format!("{STATE_TOPIC}-0"));
@@ -112,7 +113,8 @@ fn live_and_end(broker: &Broker, client: &mut Connection, group: &str) {
     set_start_offset(client, group, (TOPIC, 0), 0);
     let member = Member::join(client, group, &[TOPIC]);
     let [mut ann, mut bob] = [(); 2].map(|()| Session::new(broker, group, member.assignment[0]));
-    (ann.max_records, bob.max_records) = (2, 2);
+    ann.max_records = 2;
+    bob.max_records = 2;
     assert_eq!(ann.fetch_some().acquired, [(0..=1, 1)]);
     assert_eq!(bob.fetch_some().acquired, [(2..=3, 1)]);
     assert_eq!(ann.close(&[(1..=1, ACCEPT)]), 0);
@@ -145,7 +147,8 @@ fn nothing_remains_of_groups_and_sessions_that_have_ended() {
     };
     run_groups(0..20);
     let pid = broker.process().pid();
-    let (memory, files) = (broker.anonymous_bytes(), open_file_count(pid).unwrap());
+    let memory = broker.anonymous_bytes();
+    let files = open_file_count(pid).unwrap();
     run_groups(20..20 + GROUPS);
 
     // A segment that pruning has begun has three files.

@@ -27,7 +27,8 @@ fn on_three_nodes() {
 
 fn read_under_kills(nodes: u8) {
     KafkaRelease::V4_4.select();
-    let (replicas, in_sync) = (nodes.to_string(), nodes.min(2).to_string());
+    let replicas = nodes.to_string();
+    let in_sync = nodes.min(2).to_string();
     let replication = [
         ("offsets.topic.replication.factor", &*replicas),
         (
@@ -106,7 +107,8 @@ fn read_under_kills(nodes: u8) {
         );
         // Clients read ahead, so the order of their lines proves nothing. But a consumer accepts
         // what it gets, so a delivery after the confirmation leads to a second one.
-        let (mut once, mut twice) = (BTreeSet::new(), [earlier.accepted, later.accepted].concat());
+        let mut once = BTreeSet::new();
+        let mut twice = [earlier.accepted, later.accepted].concat();
         twice.retain(|offset| !once.insert(*offset));
         assert_eq!(twice, [0; 0], "{library:?}: confirmed twice");
         println!("{library:?}: {end} delivered, {} confirmed", once.len());

@@ -76,7 +76,8 @@ fn writers_on_all_nodes_under_kills_and_compaction() {
     ] {
         set_option(&mut client, TOPIC, name, value);
     }
-    let (next, is_over) = (AtomicUsize::new(0), AtomicBool::new(false));
+    let next = AtomicUsize::new(0);
+    let is_over = AtomicBool::new(false);
     let acknowledged: Vec<_> = thread::scope(|scope| {
         let writers = Vec::from_iter(
             registries

@@ -21,7 +21,8 @@ fn compare_avro_pairs(count: usize) {
     let pairs =
         run_java_source_without_broker("AvroPairs.java", &[&seed.to_string(), &count.to_string()]);
     let (_broker, registry) = Registry::start(&[]);
-    let (mut session, mut verdicts) = (registry.connect().unwrap(), [0; 3]);
+    let mut session = registry.connect().unwrap();
+    let mut verdicts = [0; 3];
     for (number, line) in pairs.lines().enumerate() {
         let pair: Value = serde_json::from_str(line).unwrap();
         let mut register = |side: &str| {

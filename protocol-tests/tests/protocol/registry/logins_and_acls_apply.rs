@@ -21,7 +21,8 @@ const NONE: &Value = &Value::Null;
 /// The test administers the broker through its listener without a login.
 pub(crate) fn broker_with_further_listener(protocol: &str) -> Broker {
     let mut broker = Broker::prepare(&[AUTHORIZER, ("super.users", "User:ANONYMOUS;User:admin")]);
-    let (own, controller) = (broker.bootstrap(), broker.controller_address());
+    let own = broker.bootstrap();
+    let controller = broker.controller_address();
     let clients = format!("PLAINTEXT://{own},CLIENT://127.0.0.1:{}", free_port());
     broker.set_option("listeners", &format!("{clients},CONTROLLER://{controller}"));
     broker.set_option("advertised.listeners", &clients);
@@ -177,7 +178,8 @@ fn silent_connections_do_not_cut_off_a_request() {
     skip_unless_barnabas!();
     let (_broker, registry) = Registry::start(&[]);
     let connect = || TcpStream::connect(&registry.address).unwrap();
-    let (mut client, body) = (connect(), r#"{"schema":"\"int\""}"#);
+    let mut client = connect();
+    let body = r#"{"schema":"\"int\""}"#;
     let head = "POST /subjects/s/versions HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\
                 Content-Type: application/json\r\nExpect: 100-continue\r\nContent-Length: 20\r\n\r\n";
     client.write_all(head.as_bytes()).unwrap();
@@ -214,7 +216,9 @@ fn a_verified_password_is_cheap_until_its_credential_changes() {
         (0..200).for_each(|_| assert_eq!(code(user), expected));
         (cpu_time(pid).unwrap() - before) / 200
     };
-    let (right, wrong, none) = (cost(&first, 0), cost(&second, 401), cost(&anonymous, 401));
+    let right = cost(&first, 0);
+    let wrong = cost(&second, 401);
+    let none = cost(&anonymous, 401);
     println!("{right:?} with the password, {wrong:?} with a wrong one, {none:?} without any");
     assert!(right < (wrong + none) / 2);
     assert_eq!(code(&other_user), 401);

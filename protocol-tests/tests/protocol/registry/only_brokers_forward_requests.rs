@@ -49,7 +49,8 @@ fn a_listener_takes_messages_only_while_a_broker_uses_it_between_brokers() {
     let mut cluster = Cluster::prepare(&nodes, &options);
     for (id, between_brokers) in [(1, "INTERNAL"), (2, "PLAINTEXT")] {
         let node = cluster.node_mut(id);
-        let (own, internal) = (node.bootstrap(), free_port());
+        let own = node.bootstrap();
+        let internal = free_port();
         let mut listeners = format!("PLAINTEXT://{own},INTERNAL://127.0.0.1:{internal}");
         if id == 1 {
             listeners += &format!(",CONTROLLER://{}", node.controller_address());

@@ -86,7 +86,8 @@ fn a_restored_node_gives_no_id_of_a_lost_schema_again() {
     let (mut node, registry) = Registry::start(&[]);
     assert_eq!(registry.register("kept", r#""int""#), 1);
     node.stop();
-    let (data, backup) = (node.log_dir(), node.directory().join("backup"));
+    let data = node.log_dir();
+    let backup = node.directory().join("backup");
     copy_dir(&data, &backup);
     node.restart();
     registry.wait_until_open();

@@ -73,7 +73,8 @@ fn a_reset_leaves_the_declared_schemas_and_any_node_may_stop() {
 fn apply_registers_what_is_missing() {
     skip_unless_barnabas!();
     let cluster = DevCluster::start_with(1, &["--registry", "127.0.0.1:0"]);
-    let (registry, (_directory, file)) = (Registry::of_dev(&cluster), project(RESOURCES));
+    let registry = Registry::of_dev(&cluster);
+    let (_directory, file) = project(RESOURCES);
     let urls = format!("http://127.0.0.1:{},{}", free_port(), registry.url());
     let apply = |further: &[&str]| {
         tool(
@@ -135,7 +136,8 @@ fn the_console_consumer_prints_json_and_leaves_other_data() {
     skip_unless_barnabas!();
     let (_directory, file) = project(RESOURCES);
     let cluster = DevCluster::start_with(1, &["--registry", "127.0.0.1:0", "--resources", &file]);
-    let (registry, mut client) = (Registry::of_dev(&cluster), cluster.connect(1));
+    let registry = Registry::of_dev(&cluster);
+    let mut client = cluster.connect(1);
     client.create_topic_with_leaders("orders", 1);
     client.produce(
         "orders",

@@ -22,7 +22,8 @@ fn exchange(format: &str, writers: &[&str]) {
     skip_unless_barnabas!();
     let (broker, registry) = Registry::start(&[("group.initial.rebalance.delay.ms", "0")]);
     Connection::open(&broker).create_topic_with_leaders(format, 1);
-    let (url, directory) = (registry.url(), schema_file(""));
+    let url = registry.url();
+    let directory = schema_file("");
     let run_client = |client: &str, task: &str| {
         let arguments = [&url, utf8(&directory), format, task];
         match client {

@@ -42,21 +42,20 @@ fn median(mut times: Vec<Duration>) -> Duration {
 #[test]
 fn fifty_thousand_schemas_load_in_2_s_and_slow_no_lookup() {
     skip_unless_barnabas!();
-    let ((_few, of_few), (mut many, of_many)) =
-        (start_with_schemas(50), start_with_schemas(50_000));
+    let (_few, of_few) = start_with_schemas(50);
+    let (mut many, of_many) = start_with_schemas(50_000);
     many.stop();
     let began = Instant::now();
     many.restart();
     of_many.wait_until_open();
     assert_eq!(of_many.get("/schemas/ids/50000")["schema"], schema(50_000));
     let load = began.elapsed();
-    let (mut sessions, mut times) = (
-        [of_few, of_many].map(|it| it.connect().unwrap()),
-        [(); 2].map(|()| Vec::new()),
-    );
+    let mut sessions = [of_few, of_many].map(|it| it.connect().unwrap());
+    let mut times = [(); 2].map(|()| Vec::new());
     for id in (1..50).cycle().take(2000) {
         for (session, times) in sessions.iter_mut().zip(&mut times) {
-            let (body, began) = (json!({"schema": schema(id)}), Instant::now());
+            let body = json!({"schema": schema(id)});
+            let began = Instant::now();
             session
                 .try_call(&format!("GET /schemas/ids/{id}"), &Value::Null)
                 .unwrap()

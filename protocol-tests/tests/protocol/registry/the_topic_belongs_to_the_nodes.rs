@@ -37,7 +37,8 @@ fn no_change_loses_schemas_until_the_last_registry_is_off() {
     assert_eq!(registry.register("s", r#""int""#), 1);
     cluster.stop(2);
 
-    let (node, mut client) = (cluster.node(1), cluster.connect(1));
+    let node = cluster.node(1);
+    let mut client = cluster.connect(1);
     // MirrorMaker copies no topic that is marked as internal.
     assert!(!client.call(12, &metadata(TOPIC)).topics[0].is_internal);
     assert_eq!(topics_tool(node, "--list --exclude-internal"), "orders\n");

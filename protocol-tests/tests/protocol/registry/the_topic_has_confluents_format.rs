@@ -57,10 +57,8 @@ fn each_change_is_the_record_that_confluent_writes() {
 fn a_topic_is_taken_over_with_its_ids() {
     skip_unless_barnabas!();
     let mut broker = Broker::prepare(&[]);
-    let (registry, metrics) = (
-        Registry::enable(&mut broker),
-        MetricsEndpoint::enable(&mut broker),
-    );
+    let registry = Registry::enable(&mut broker);
+    let metrics = MetricsEndpoint::enable(&mut broker);
     broker.restart();
     registry.wait_until_open();
     let mut client = Connection::open(&broker);

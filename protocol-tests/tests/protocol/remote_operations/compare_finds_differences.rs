@@ -84,17 +84,16 @@ fn missing_and_damaged_objects_fail_and_unlisted_ones_do_not() {
     let size = size_of(&logs[0]);
     let orphan = key(&broker, &put_orphan(&broker, "gone"));
     put(store(&broker).join("notes.txt"));
-    let (unlisted, other) = (format!("unlisted: {orphan} "), "other: notes.txt ");
+    let unlisted = format!("unlisted: {orphan} ");
+    let other = "other: notes.txt ";
     expect(
         &compare(&broker, ""),
         0,
         &["No finished segment is missing", &unlisted, other],
     );
 
-    let (indexes, manifest) = (
-        logs[2].with_extension("indexes"),
-        logs[2].with_extension("manifest"),
-    );
+    let indexes = logs[2].with_extension("indexes");
+    let manifest = logs[2].with_extension("manifest");
     fs::remove_file(&logs[0]).unwrap();
     fs::write(&logs[1], "short").unwrap();
     fs::write(&indexes, "").unwrap();

@@ -27,7 +27,8 @@ fn files_of_list(broker: &Broker) -> String {
 
 /// Deletes the first segment and then the topic, so that the list has each kind of record.
 fn delete_in_steps(broker: &Broker, topic: &str) {
-    let (mut client, files) = (Connection::open(broker), files_of_list(broker));
+    let mut client = Connection::open(broker);
+    let files = files_of_list(broker);
     let wait_for = |state| {
         let has_it = || run_built_in_tool("dump-log", &["--files", &files, DECODER], b"");
         broker.wait_until(state, || has_it().stdout.contains(state));

@@ -93,10 +93,8 @@ pub(crate) fn write_segments(broker: &Broker, topic: &str, count: i64) {
 pub(crate) fn create_copied_topic(broker: &Broker, topic: &str, count: i64) -> Vec<PathBuf> {
     let folder = create_tiered_topic(broker, topic, &[]);
     write_segments(broker, topic, count);
-    let (mut client, request) = (
-        Connection::open(broker),
-        list_offsets(topic, 0, EARLIEST_LOCAL),
-    );
+    let mut client = Connection::open(broker);
+    let request = list_offsets(topic, 0, EARLIEST_LOCAL);
     broker.wait_until("the segments leave the disk", || {
         client.call(8, &request).topics[0].partitions[0].offset == count
     });

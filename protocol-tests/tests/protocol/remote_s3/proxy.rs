@@ -71,10 +71,12 @@ impl Proxy {
             shared: Arc::default(),
         };
         let listener = TcpListener::bind(&proxy.address).unwrap();
-        let (this, target) = (proxy.clone(), minio.address());
+        let this = proxy.clone();
+        let target = minio.address();
         thread::spawn(move || {
             for client in listener.incoming().flatten() {
-                let (this, target) = (this.clone(), target.clone());
+                let this = this.clone();
+                let target = target.clone();
                 // A killed broker leaves broken connections.
                 thread::spawn(move || this.serve(&client, &target).ok());
             }
@@ -84,7 +86,8 @@ impl Proxy {
 
     pub(super) fn begin(&self, filter: Filter, trouble: Trouble) {
         let mut state = self.shared.0.lock().unwrap();
-        (state.trouble, state.hits) = (Some((filter, trouble)), 0);
+        state.trouble = Some((filter, trouble));
+        state.hits = 0;
     }
 
     pub(super) fn mend(&self) {
@@ -223,7 +226,8 @@ fn refuse(mut client: &TcpStream, status: u16, code: &str) -> io::Result<()> {
 
 /// Returns the lines before the empty one, and the value of `Content-Length`.
 pub(super) fn read_head(stream: &mut impl BufRead) -> io::Result<(String, usize)> {
-    let (mut head, mut length) = (String::new(), 0);
+    let mut head = String::new();
+    let mut length = 0;
     for line in stream.lines() {
         let line = line?;
         if line.is_empty() {

@@ -31,7 +31,9 @@ fn a_consumer_gets_0_7_times_the_rate_of_a_parallel_download() {
     let mut broker = prepare_broker(&proxy.address);
     broker.set_option("remote.log.index.file.cache.total.size.bytes", "200000000");
     broker.restart();
-    let (mut client, topic, end) = (Connection::open(&broker), HUNDRED_MB, 100 * SEGMENTS);
+    let mut client = Connection::open(&broker);
+    let topic = HUNDRED_MB;
+    let end = 100 * SEGMENTS;
     create_topic(&mut client, topic.name, &topic.options(&TIERED));
     topic.write(&mut client, 0..end + 1);
     topic.wait_for_local_start(&mut client, end);
@@ -61,7 +63,8 @@ fn a_consumer_gets_0_7_times_the_rate_of_a_parallel_download() {
         began.elapsed()
     };
     let mut consume = || {
-        let (began, mut offset) = (Instant::now(), 0);
+        let began = Instant::now();
+        let mut offset = 0;
         while offset < end {
             assert!(began.elapsed() < LIMIT, "the consumer is at {offset}");
             let mut request = fetch(topic.name, offset);
@@ -76,7 +79,8 @@ fn a_consumer_gets_0_7_times_the_rate_of_a_parallel_download() {
     // The speed of a shared machine changes within seconds. Each round starts at records that have
     // left the cache.
     let mut ratios = [(); 5].map(|()| {
-        let (download, consumer) = (download(), consume());
+        let download = download();
+        let consumer = consume();
         let ratio = download.div_duration_f64(consumer);
         println!("download {download:?}, consumer {consumer:?}, ratio {ratio:.2}");
         ratio
@@ -190,7 +194,8 @@ fn a_start_with_100_000_remote_segments_asks_for_none_of_them() {
 
     let began = Instant::now();
     broker.restart();
-    let (started, mut client) = (began.elapsed(), Connection::open(&broker));
+    let started = began.elapsed();
+    let mut client = Connection::open(&broker);
     // Only the last invented segment has this offset.
     wait_until("the whole list is loaded", || {
         SMALL.look_up(&mut client, LATEST_TIERED).offset == SEGMENTS - 1

@@ -61,11 +61,14 @@ fn a_web_identity_is_exchanged_for_keys() {
 #[test]
 fn a_metadata_service_is_asked_only_with_its_option() {
     let minio = start_minio!();
-    let (url, requests) = serve(|line| match line.contains("credentials/brokers ") {
-        true => format!(
-            r#"{{"AccessKeyId":"{KEY}","SecretAccessKey":"{SECRET}","Token":"","Expiration":"{EXPIRY}"}}"#
-        ),
-        false => "brokers".to_owned(),
+    let (url, requests) = serve(|line| {
+        if line.contains("credentials/brokers ") {
+            format!(
+                r#"{{"AccessKeyId":"{KEY}","SecretAccessKey":"{SECRET}","Token":"","Expiration":"{EXPIRY}"}}"#
+            )
+        } else {
+            "brokers".to_owned()
+        }
     });
     let mut broker = Broker::prepare(&[]);
     set_bucket(&mut broker, &minio.address());

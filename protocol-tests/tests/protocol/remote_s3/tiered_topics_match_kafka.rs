@@ -54,7 +54,8 @@ fn responses_and_the_list_of_segments_are_the_same() {
     let key = Key::of_kafka().with_source(SOURCE);
     assert_same_as_kafka("tiered_topics", key, |kind| {
         let cluster = start(kind);
-        let (mut client, mut steps) = (cluster.connect(1), Transcript::default());
+        let mut client = cluster.connect(1);
+        let mut steps = Transcript::default();
         cluster.create_topic_on(SMALL.name, &[&[1, 2]], &SMALL.options(&TIERED));
         look_up(
             &mut client,
@@ -133,7 +134,8 @@ fn write(client: &mut Connection, (topic, index): (&str, i32), offset: i64, valu
     };
     let mut request = produce(topic, -1, &[]);
     let partition = &mut request.topic_data[0].partition_data[0];
-    (partition.index, partition.records) = (index, Some(encode_batch(&[record])));
+    partition.index = index;
+    partition.records = Some(encode_batch(&[record]));
     let response = client.call(9, &request);
     assert_eq!(response.responses[0].partition_responses[0].error_code, 0);
 }
@@ -228,8 +230,9 @@ fn dump_list(cluster: &Cluster, steps: &mut Transcript) {
         assert_eq!(records.len(), dump.matches(&name).count(), "{dump}");
         let labels = ["topicIdPartition=", " id=", "eventTimestampMs="];
         let masked = records.iter().map(|record| {
-            let masked =
-                (labels.iter()).fold((*record).to_owned(), |it, label| mask_after(&it, label));
+            let masked = labels
+                .iter()
+                .fold((*record).to_owned(), |it, label| mask_after(&it, label));
             // The custom metadata belongs to the plug-in.
             let (before, rest) = masked.split_once("customMetadata=").unwrap();
             format!("{before}{}", &rest[rest.find("state=").unwrap()..])
@@ -245,7 +248,9 @@ fn list_partition_of(topic: Uuid, index: i32) -> u32 {
     let (high, low) = topic.as_u64_pair();
     let fold = |half: u64| u32::try_from((half ^ (half >> 32)) & 0xffff_ffff).unwrap();
     let fields = [fold(low), fold(high), index.cast_unsigned()];
-    let java_hash = (fields.iter()).fold(1_u32, |hash, it| hash.wrapping_mul(31).wrapping_add(*it));
+    let java_hash = fields
+        .iter()
+        .fold(1_u32, |hash, it| hash.wrapping_mul(31).wrapping_add(*it));
     // Murmur2 of four bytes.
     let word = java_hash.swap_bytes().wrapping_mul(M);
     let hash = (0x9747_b28c_u32 ^ 4).wrapping_mul(M) ^ (word ^ (word >> 24)).wrapping_mul(M);

@@ -19,7 +19,8 @@ const UNUSABLE: &str = "remote storage cannot be used yet";
 #[test]
 fn a_wrong_bucket_key_secret_or_endpoint_is_logged_at_the_start() {
     let minio = start_minio!();
-    let (right, closed) = (minio.address(), format!("127.0.0.1:{}", free_port()));
+    let right = minio.address();
+    let closed = format!("127.0.0.1:{}", free_port());
     for (address, option, cause) in [
         (&right, (URL, "s3://other/x"), "the bucket does not exist"),
         (

@@ -154,10 +154,8 @@ fn producers_on_slow_links_are_served_and_delay_no_fast_one() {
     let (node, metrics) = MetricsEndpoint::start(&SMALL_NODE);
     let mut fast = Connection::open(&node);
     fast.create_topic("t", 1);
-    let (mut slow, request) = (
-        connect(&node, 80),
-        frame(9, 1, &produce("t", 1, &[&vec![0; LARGE]])),
-    );
+    let mut slow = connect(&node, 80);
+    let request = frame(9, 1, &produce("t", 1, &[&vec![0; LARGE]]));
     let parts = request.chunks(LARGE / 9);
     let count = parts.len();
     for part in parts {

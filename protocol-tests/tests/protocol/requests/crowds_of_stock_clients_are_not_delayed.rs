@@ -51,7 +51,8 @@ fn serve_crowds(node: &mut Broker) -> [u64; 4] {
 
 fn compare_sizes(uses_tls: bool) {
     let [large, small] = [8 << 30, SMALL_BYTES].map(|bytes| {
-        let (limit, mut node) = (MemoryLimit::new("crowds", bytes), Broker::prepare(&[]));
+        let limit = MemoryLimit::new("crowds", bytes);
+        let mut node = Broker::prepare(&[]);
         match &limit {
             Ok(group) => {
                 let script = format!(
@@ -65,7 +66,8 @@ fn compare_sizes(uses_tls: bool) {
         if uses_tls {
             node.use_tls("none");
         }
-        let (delays, peak) = (serve_crowds(&mut node), node.peak_mib());
+        let delays = serve_crowds(&mut node);
+        let peak = node.peak_mib();
         println!(
             "note: {delays:?} ms, {peak} of {} MiB, enforced: {}",
             bytes >> 20,

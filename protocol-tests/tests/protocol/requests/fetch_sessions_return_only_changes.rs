@@ -205,7 +205,10 @@ fn a_new_acl_applies_to_the_idle_partitions_of_a_session() {
     let mut client = Connection::open(&broker);
     let id = client.create_topic_with_leaders("story", 3);
     let session = idle_session(&mut client, id);
-    let (topic, literal, read, deny) = (2, 3, 3, 2);
+    let topic = 2;
+    let literal = 3;
+    let read = 3;
+    let deny = 2;
     let denial = AclCreation::default()
         .with_resource_type(topic)
         .with_resource_name("story".into())

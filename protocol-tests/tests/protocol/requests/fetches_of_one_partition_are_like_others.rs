@@ -25,7 +25,8 @@ fn both_paths_send_the_same_bytes() {
     wait_for_state(&mut client, "id", "CompleteAbort");
     producer.send(&mut client, "open", 0, "value");
 
-    let (mut random, mut with_records) = (SeededRandom::from_seed(1), 0);
+    let mut random = SeededRandom::from_seed(1);
+    let mut with_records = 0;
     let mut pick = |values: &[i32]| values[random.number_below(values.len())];
     for version in (10..=18).cycle().take(3000) {
         let (name, id) = topics[usize::try_from(pick(&[0, 1, 2])).unwrap()];

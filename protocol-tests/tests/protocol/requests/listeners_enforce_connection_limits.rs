@@ -33,7 +33,8 @@ fn unaccepted_connection(port: u16) -> Connection {
 
 /// Starts a broker with a second listener, `SIDE`, which advertises another address.
 fn broker_with_second_listener(settings: &[(&str, &str)]) -> (Broker, u16) {
-    let (side, controller) = (free_port(), free_port());
+    let side = free_port();
+    let controller = free_port();
     let mut broker = Broker::prepare(settings);
     let main = broker.port();
     let listeners = format!(

@@ -422,7 +422,8 @@ fn recorded_requests() -> Vec<(i16, i16, Vec<u8>, bool)> {
             let [key, version, frame, answer] = line[..] else {
                 panic!("{line:?}")
             };
-            let (key, version) = (parse_i16(key), parse_i16(version));
+            let key = parse_i16(key);
+            let version = parse_i16(version);
             (key, version, parse_hex(frame), answer != "-")
         })
         .collect()

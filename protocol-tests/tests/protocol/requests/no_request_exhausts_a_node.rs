@@ -140,7 +140,9 @@ fn cost_of(node: &mut Broker, port: u16, frame: &[u8]) -> Cost {
         stored_bytes: bytes_of_logs(node),
         lines: node.process().line_count(),
     };
-    let (before, _, after) = (so_far(), send(port, frame), so_far());
+    let before = so_far();
+    send(port, frame);
+    let after = so_far();
     let cost = Cost {
         memory_mib: after.memory_mib.saturating_sub(before.memory_mib),
         cpu: after.cpu.saturating_sub(before.cpu),
@@ -163,7 +165,8 @@ fn renew(node: &mut Broker) {
 #[test]
 fn costs_grow_with_a_request_and_stay_near_its_estimate() {
     skip_unless_barnabas!();
-    let (limit, mut too_costly) = (32 * MIB, Vec::new());
+    let limit = 32 * MIB;
+    let mut too_costly = Vec::new();
     let mut factors = Vec::new();
     let mut node = start_with_group(limit);
     for (key, port) in all_apis(&node) {
@@ -278,7 +281,8 @@ fn three_small_nodes_serve_clients_beside_fifty_heavy_ones() {
     start_within(&limits, &mut cluster);
     let target = cluster.active_controller() % 3 + 1;
     cluster.create_topic_on("orders", &[&[target, target % 3 + 1]], &[]);
-    let (mut ordinary, port) = (cluster.connect(target), cluster.node(target).port());
+    let mut ordinary = cluster.connect(target);
+    let port = cluster.node(target).port();
     cluster.create_topic("stock", 3, 3, &[]);
     let start = |tool, arguments: &str| {
         let all = format!(
@@ -517,10 +521,8 @@ fn unread_responses_are_bounded() {
     for it in &mut request.resources {
         it.resource_name = str_bytes(&format!("{:30000}", it.resource_name.as_str()));
     }
-    let (request, mut clients) = (
-        frame(4, 1, &request),
-        [(); 12].map(|()| Connection::open(&node)),
-    );
+    let request = frame(4, 1, &request);
+    let mut clients = [(); 12].map(|()| Connection::open(&node));
     thread::scope(|scope| {
         for client in &mut clients {
             scope.spawn(|| client.send(&request).unwrap());
@@ -539,7 +541,9 @@ fn ask_for_long_offsets_together() -> (Broker, [Connection; 100]) {
     let mut clients = [(); 100].map(|()| Connection::open(&node));
     clients.iter_mut().for_each(Connection::check_api_versions);
     node.process().signal(Signal::SIGSTOP);
-    (clients.iter_mut()).for_each(|it| it.send(&frame(7, 1, &all)).unwrap());
+    clients
+        .iter_mut()
+        .for_each(|it| it.send(&frame(7, 1, &all)).unwrap());
     node.process().signal(Signal::SIGCONT);
     (node, clients)
 }
@@ -644,7 +648,8 @@ fn a_request_that_no_envelope_can_carry_is_refused() {
 fn a_flood_of_closed_connections_has_a_summary() {
     skip_unless_barnabas!();
     let mut node = Broker::start();
-    let (began, mut sent) = (Instant::now(), 0);
+    let began = Instant::now();
+    let mut sent = 0;
     // A slow machine needs more than one period for the lines that it admits.
     let admitted = || 100 * (1 + began.elapsed().as_secs() / 5);
     while sent < 2 * admitted() {
@@ -707,7 +712,8 @@ fn a_pattern_is_not_matched_against_hidden_ids() {
 
 /// Stores one transactional id, and returns a request whose pattern takes long to match it.
 fn costly_listing(node: &Broker) -> (Connection, ListTransactionsRequest) {
-    let (mut client, id) = (Connection::open(node), "a".repeat(30_000));
+    let mut client = Connection::open(node);
+    let id = "a".repeat(30_000);
     find_coordinator(&mut client, TRANSACTION, &id);
     node.wait_until("the id exists", || {
         client.call(4, &init_request(&id, 60_000)).error_code == 0

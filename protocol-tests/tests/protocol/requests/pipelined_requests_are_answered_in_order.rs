@@ -138,7 +138,9 @@ fn pipelined_batches_of_an_idempotent_producer_get_their_own_results() {
     let mut burst = Vec::new();
     for (id, ((epoch, sequence), (code, _))) in (0..).zip(steps) {
         let mut record = record(0, b"value");
-        (record.producer_id, record.producer_epoch, record.sequence) = (7, epoch, sequence);
+        record.producer_id = 7;
+        record.producer_epoch = epoch;
+        record.sequence = sequence;
         let mut batch = encode_batch(&[record]).to_vec();
         *batch.last_mut().unwrap() ^= u8::from(code == CORRUPT_MESSAGE);
         let mut request = produce("story", -1, &[b"replaced"]);

@@ -204,7 +204,8 @@ fn full_nodes_stay_within_their_memory_while_others_stop() {
     let mut clients = [1, 2, 3].map(|id| cluster.connect(id));
     find_coordinator(&mut clients[0], GROUP, "0");
     cluster.wait_until_in_sync("__consumer_offsets");
-    let (mut groups, mut are_full) = (0, [false; 3]);
+    let mut groups = 0;
+    let mut are_full = [false; 3];
     while are_full.contains(&false) {
         groups += 1;
         let group = groups.to_string();
@@ -354,7 +355,8 @@ fn new_users_are_refused() {
 fn the_partitions_of_open_transactions_are_refused() {
     skip_unless_barnabas!();
     const PARTITIONS: i32 = 5_000;
-    let (topic, producers) = ("w".repeat(200), RefCell::new(Vec::new()));
+    let topic = "w".repeat(200);
+    let producers = RefCell::new(Vec::new());
     fill(COORDINATOR_NOT_AVAILABLE, |client, number| {
         // All ids exist before memory is scarce.
         if number == 1 {

@@ -122,10 +122,8 @@ fn eight_clients_get_the_options_of_7000_topics_at_once() {
 fn a_scrape_and_the_console_add_little_to_many_offsets() {
     skip_unless_barnabas!();
     let mut node = Broker::prepare(&[SMALL_NODE]);
-    let (metrics, console) = (
-        MetricsEndpoint::enable(&mut node),
-        Console::enable(&mut node),
-    );
+    let metrics = MetricsEndpoint::enable(&mut node);
+    let console = Console::enable(&mut node);
     node.restart();
     let mut client = Connection::open(&node);
     client.create_topic_with_leaders("t", 50);

@@ -114,7 +114,8 @@ fn a_change_applies_to_open_connections_and_each_refusal_has_one_line() {
     }
 
     let set_level = |client: &mut Connection, level| {
-        let (logger, resource) = ("kafka.authorizer.logger", (8, "1"));
+        let logger = "kafka.authorizer.logger";
+        let resource = (8, "1");
         protocol_tests::topics::alter_option(client, resource, logger, Some(level))
     };
     assert_eq!(set_level(&mut client, "WARN"), 0);
@@ -212,7 +213,8 @@ fn a_restarted_controller_serves_only_super_users_until_it_has_caught_up() {
     let mut cluster = prepare_cluster(&[(Barnabas, Roles::Controller); 3], &[]);
     for id in cluster.ids() {
         let node = cluster.node_mut(id);
-        let (internal, open) = (node.controller_address(), node.bootstrap());
+        let internal = node.controller_address();
+        let open = node.bootstrap();
         node.set_option(
             "listeners",
             &format!("CONTROLLER://{internal},OPEN://{open}"),
@@ -427,7 +429,8 @@ fn a_node_logs_no_denial_of_its_own_check_of_the_authorizer() {
 fn waiting_fetches_get_no_records_after_their_permission_is_gone() {
     skip_unless_barnabas!();
     let broker = Broker::start_with(&[AUTHORIZER, ALLOW_EVERYONE]);
-    let (mut admin, mut reader) = (Connection::open(&broker), Connection::open(&broker));
+    let mut admin = Connection::open(&broker);
+    let mut reader = Connection::open(&broker);
     for topic in ["t", "marker"] {
         admin.create_topic_with_leaders(topic, 1);
     }

@@ -86,7 +86,8 @@ impl Provider {
 #[test]
 fn clients_log_in_across_a_rotation_and_keep_their_sessions_without_the_provider() {
     skip_unless_barnabas!();
-    let (mut broker, address) = (Broker::prepare(&[]), format!("127.0.0.1:{}", free_port()));
+    let mut broker = Broker::prepare(&[]);
+    let address = format!("127.0.0.1:{}", free_port());
     let mut provider = Provider::start(&broker);
     provider.configure(&mut broker);
     broker.set_option(
@@ -121,10 +122,8 @@ fn clients_log_in_across_a_rotation_and_keep_their_sessions_without_the_provider
             b"",
         )
     };
-    let (url, authority) = (
-        format!("{}/token", provider.url),
-        provider.authority.clone(),
-    );
+    let url = format!("{}/token", provider.url);
+    let authority = provider.authority.clone();
     let mut writer = Connection::open(&broker);
     writer.create_topic_with_leaders("t", 1);
     let mut clients = Vec::new();

@@ -273,10 +273,8 @@ fn the_mutation_quota_of_a_kafka_controller_applies_on_a_barnabas_broker() {
     let nodes = [(ApacheKafka, Roles::Controller), (Barnabas, Roles::Broker)];
     let cluster = Cluster::start(&nodes, LONG_WINDOWS);
     // The controller applies a quota some time after a broker has received it.
-    let (broker, probe) = (
-        cluster.node(2),
-        create_topics("p", 9).with_validate_only(true),
-    );
+    let broker = cluster.node(2);
+    let probe = create_topics("p", 9).with_validate_only(true);
     set_quota(broker, OF_LIMITED, "controller_mutation_rate", Some(0.01));
     cluster.wait_until("a refusal", || {
         create(broker, 6, &probe).0 == THROTTLING_QUOTA_EXCEEDED
@@ -295,7 +293,8 @@ fn a_kafka_broker_forwards_for_its_clients_and_follows_without_a_quota() {
     skip_unless_barnabas!();
     let nodes = [(Barnabas, Roles::Both), (ApacheKafka, Roles::Broker)];
     let cluster = Cluster::start(&nodes, LONG_WINDOWS);
-    let (ours, theirs) = (cluster.node(1), cluster.node(2));
+    let ours = cluster.node(1);
+    let theirs = cluster.node(2);
     check_mutation_quota(theirs);
     // A follower that was throttled could leave the ISR only with a timeout of this write.
     cluster.create_topic_on("t", &[&[1, 2]], &[("min.insync.replicas", "2")]);
@@ -326,7 +325,8 @@ fn the_user_of_a_certificate_has_its_own_quota() {
     broker.use_tls("requested");
     broker.restart();
     let run = |tool, client: &str, arguments: &[&str]| {
-        let (bootstrap, file) = (broker.bootstrap(), broker.tls_directory().join(client));
+        let bootstrap = broker.bootstrap();
+        let file = broker.tls_directory().join(client);
         let common = [
             "--bootstrap-server",
             &bootstrap,
@@ -428,7 +428,8 @@ fn librdkafka_gets_its_quota_over_one_connection_and_over_fifty() {
             start_python_script("quota_rates.py", &broker, &[action, topic, &id, clients])
         })
     });
-    let (request, mut latencies) = (produce("written", -1, &[&[0; 60_000]]), Vec::new());
+    let request = produce("written", -1, &[&[0; 60_000]]);
+    let mut latencies = Vec::new();
     let rates = || programs.iter().flatten().map(measured_rate);
     let is_near = |rate: Option<f64>| rate.is_some_and(|it| (it / QUOTA - 1.0).abs() < 0.1);
     let found = poll(LIMIT, || {
@@ -438,7 +439,8 @@ fn librdkafka_gets_its_quota_over_one_connection_and_over_fifty() {
         rates().all(is_near).then_some(())
     });
     latencies.sort_unstable();
-    let (rates, median) = (rates().collect::<Vec<_>>(), latencies[latencies.len() / 2]);
+    let rates = rates().collect::<Vec<_>>();
+    let median = latencies[latencies.len() / 2];
     println!("rates: {rates:?}; median latency of the client without a quota: {median:?}");
     assert!(
         found.is_some(),

@@ -57,17 +57,16 @@ fn java_logs_in_with_each_mechanism() {
 
 #[test]
 fn librdkafka_logs_in_with_each_mechanism() {
-    let (setup, error) = (Setup::start(&["alice"], &[]), "code=_AUTHENTICATION");
+    let setup = Setup::start(&["alice"], &[]);
+    let error = "code=_AUTHENTICATION";
     let mut client = setup.client(Library::Librdkafka);
     check_mechanisms(&mut client, error, &[error, "invalid_token"]);
 }
 
 #[test]
 fn kafka_python_logs_in_with_each_mechanism() {
-    let (setup, error) = (
-        Setup::start(&["alice"], &[]),
-        "SaslAuthenticationFailedError",
-    );
+    let setup = Setup::start(&["alice"], &[]);
+    let error = "SaslAuthenticationFailedError";
     let mut client = setup.client(Library::KafkaPython);
     check_mechanisms(&mut client, error, &[error, WRONG_TOKEN]);
 }
@@ -220,10 +219,8 @@ fn list_topics(setup: &Setup, listener: Listener, token_url: &str, options: &str
     let entry = format!("oauthbearer.OAuthBearerLoginModule required {options}");
     let more =
         format!("sasl.mechanism=OAUTHBEARER\nsasl.oauthbearer.token.endpoint.url={token_url}");
-    let (file, address) = (
-        setup.properties(listener, &entry, &more),
-        setup.address(listener),
-    );
+    let file = setup.properties(listener, &entry, &more);
+    let address = setup.address(listener);
     let arguments = [
         "--bootstrap-server",
         &address,

@@ -40,7 +40,8 @@ fn a_wrong_password_has_the_cause_of_the_mechanism_that_knows_the_user() {
         r#"org.apache.kafka.common.security.plain.PlainLoginModule required user_admin="secret";"#,
     );
     let metrics = MetricsEndpoint::enable(&mut broker);
-    let (console, registry) = (Console::enable(&mut broker), Registry::enable(&mut broker));
+    let console = Console::enable(&mut broker);
+    let registry = Registry::enable(&mut broker);
     broker.restart();
     create_user(&mut Connection::open(&broker), "ann", "secret");
 
@@ -97,7 +98,8 @@ fn a_failure_in_tls_is_reported_on_each_port() {
     let mut broker = Broker::prepare(&[]);
     broker.use_tls("required");
     let metrics = MetricsEndpoint::enable(&mut broker);
-    let (console, registry) = (Console::enable(&mut broker), Registry::enable(&mut broker));
+    let console = Console::enable(&mut broker);
+    let registry = Registry::enable(&mut broker);
     broker.restart();
     let mut plain = Connection::open_to_port(broker.port());
     plain.send(&frame(0, 1, &api_versions())).unwrap();

@@ -42,7 +42,8 @@ impl Server {
         let requests = server.requests.clone();
         thread::spawn(move || {
             for mut stream in socket.incoming().flatten() {
-                let (mut reader, mut request) = (BufReader::new(&stream), String::new());
+                let mut reader = BufReader::new(&stream);
+                let mut request = String::new();
                 while reader.read_line(&mut request).is_ok_and(|bytes| bytes > 2) {}
                 request.make_ascii_lowercase();
                 let length = request
@@ -115,9 +116,10 @@ fn kubernetes_gets_its_media_type_and_a_bearer_token() {
             "application/jwk-set+json",
             "authorization: bearer of-the-pod\r\n",
         ];
-        match needed.iter().all(|it| request.contains(it)) {
-            true => KEYS.to_owned(),
-            false => "406 Not Acceptable\r\n\r\n".to_owned(),
+        if needed.iter().all(|it| request.contains(it)) {
+            KEYS.to_owned()
+        } else {
+            "406 Not Acceptable\r\n\r\n".to_owned()
         }
     });
     let mut broker = prepare(&keys);
@@ -194,7 +196,8 @@ fn a_proxy_for_https_is_asked_for_a_tunnel_and_gets_no_credentials() {
 #[test]
 fn wrong_signatures_cause_no_requests() {
     skip_unless_barnabas!();
-    let (keys, began) = (Server::start(|_| KEYS.to_owned()), Instant::now());
+    let keys = Server::start(|_| KEYS.to_owned());
+    let began = Instant::now();
     let mut broker = prepare(&keys);
     start(&mut broker);
     let (signed, _) = TOKEN.rsplit_once('.').unwrap();
@@ -247,10 +250,8 @@ fn a_tool_sends_an_audience_outlasts_a_failure_and_shows_a_refusal() {
             _ => "401 No\r\n\r\n{\"error_description\":\"the secret has expired\"}".to_owned(),
         }
     });
-    let (file, module) = (
-        broker.directory().join("client.properties"),
-        "org.apache.kafka.common.security.oauthbearer.OAuthBearerLoginModule",
-    );
+    let file = broker.directory().join("client.properties");
+    let module = "org.apache.kafka.common.security.oauthbearer.OAuthBearerLoginModule";
     let properties = format!(
         r#"security.protocol=SASL_PLAINTEXT
         sasl.mechanism=OAUTHBEARER

@@ -63,7 +63,8 @@ impl Stores {
 
 /// Starts a broker with the listeners PLAINTEXT and SECURE, and returns the port of the latter.
 fn start_with_secure_listener(settings: &[(&str, &str)]) -> (Broker, u16) {
-    let (secure, controller) = (free_port(), free_port());
+    let secure = free_port();
+    let controller = free_port();
     let mut broker = Broker::prepare(&[]);
     let plain = broker.port();
     let addresses = format!("PLAINTEXT://127.0.0.1:{plain},SECURE://localhost:{secure}");
@@ -102,10 +103,8 @@ fn the_documented_stores_and_options_work() {
         "req -new -x509 -keyout ca-key -out ca-cert -days 30 -nodes -subj /CN=authority",
     );
     for side in ["server", "client"] {
-        let (keys, trust) = (
-            format!("{side}.keystore.jks"),
-            format!("{side}.truststore.jks"),
-        );
+        let keys = format!("{side}.keystore.jks");
+        let trust = format!("{side}.truststore.jks");
         let name = if side == "server" {
             "localhost"
         } else {
@@ -150,7 +149,8 @@ fn the_documented_stores_and_options_work() {
         format!("security.protocol=SSL\n{}", lines.concat()),
     )
     .unwrap();
-    let (address, file) = (format!("localhost:{port}"), properties.to_str().unwrap());
+    let address = format!("localhost:{port}");
+    let file = properties.to_str().unwrap();
     let common = ["--bootstrap-server", &address, "--topic", "t"];
     Connection::open(&broker).create_topic_with_leaders("t", 1);
     let produce = [&common[..], &["--producer.config", file]].concat();

@@ -69,7 +69,9 @@ fn log_in(port: u16) -> Connection {
 fn a_listener_with_logins_replaces_an_open_one_also_after_a_restart() {
     skip_unless_barnabas!();
     let nodes = [(Barnabas, Roles::Broker), (Barnabas, Roles::Controller)];
-    let (mut cluster, old, new) = (Cluster::prepare(&nodes, &[]), free_port(), free_port());
+    let mut cluster = Cluster::prepare(&nodes, &[]);
+    let old = free_port();
+    let new = free_port();
     let broker = cluster.node_mut(1);
     broker.set_option(MAP, &PROTOCOLS.replace(",NEW:SASL_PLAINTEXT", ""));
     broker.set_option("listeners", &with(broker, "OLD", old));
@@ -139,7 +141,8 @@ fn a_change_that_cannot_take_effect_is_refused() {
     let taken = TcpListener::bind("127.0.0.1:0").unwrap();
     let ports = [free_port(), taken.local_addr().unwrap().port()];
     let [added, on_taken_port] = ports.map(|port| format!("{old},NEW://127.0.0.1:{port}"));
-    let (added, oauth) = (("listeners", &*added), (MECHANISMS, "OAUTHBEARER"));
+    let added = ("listeners", &*added);
+    let oauth = (MECHANISMS, "OAUTHBEARER");
     let url = format!("http://{}/keys", taken.local_addr().unwrap());
     let keys =
         |name| format!("listener.name.new.oauthbearer.sasl.oauthbearer.jwks.endpoint.{name}");
@@ -169,7 +172,8 @@ fn a_change_that_cannot_take_effect_is_refused() {
 fn a_stored_map_does_not_open_a_listener_that_the_file_secures() {
     skip_unless_barnabas!();
     let open = PROTOCOLS.replace("NEW:SASL_", "NEW:");
-    let (mut broker, port) = (Broker::prepare(&[(MAP, &open)]), free_port());
+    let mut broker = Broker::prepare(&[(MAP, &open)]);
+    let port = free_port();
     broker.set_option("listeners", &with(&broker, "NEW", port));
     broker.set_option(
         "advertised.listeners",
@@ -194,11 +198,9 @@ fn a_stored_map_does_not_open_a_listener_that_the_file_secures() {
 fn a_newer_file_neither_opens_a_removed_listener_nor_voids_other_options() {
     skip_unless_barnabas!();
     let mut broker = Broker::prepare(&[(MAP, &format!("{PROTOCOLS},LATER:PLAINTEXT"))]);
-    let (usual, old, later) = (
-        format!("PLAINTEXT://{}", broker.bootstrap()),
-        free_port(),
-        free_port(),
-    );
+    let usual = format!("PLAINTEXT://{}", broker.bootstrap());
+    let old = free_port();
+    let later = free_port();
     broker.set_option("listeners", &with(&broker, "OLD", old));
     broker.set_option("advertised.listeners", &usual);
     broker.restart();
@@ -234,7 +236,8 @@ fn a_newer_file_neither_opens_a_removed_listener_nor_voids_other_options() {
 #[test]
 fn an_added_listener_has_tls_and_follows_its_options() {
     skip_unless_barnabas!();
-    let (broker, port) = (Broker::start(), free_port());
+    let broker = Broker::start();
+    let port = free_port();
     certificates::create(&broker.tls_directory());
     let file = |name| utf8(&broker.tls_directory().join(name)).to_owned();
     let options = [
@@ -268,10 +271,8 @@ fn an_added_listener_has_tls_and_follows_its_options() {
 #[test]
 fn required_certificates_without_their_trust_store_close_a_listener() {
     skip_unless_barnabas!();
-    let (mut broker, port) = (
-        Broker::prepare(&[(MAP, "PLAINTEXT:PLAINTEXT,SSL:SSL")]),
-        free_port(),
-    );
+    let mut broker = Broker::prepare(&[(MAP, "PLAINTEXT:PLAINTEXT,SSL:SSL")]);
+    let port = free_port();
     let directory = broker.tls_directory();
     certificates::create(&directory);
     let file = |name| utf8(&directory.join(name)).to_owned();

@@ -115,7 +115,8 @@ fn normalize(broker: &Broker, text: &str) -> String {
 
 /// Entries that no tool sends, as separate requests.
 fn unusual_entries() -> Vec<Vec<EntryData>> {
-    let (ann, rate) = (("user", Some("ann")), "consumer_byte_rate");
+    let ann = ("user", Some("ann"));
+    let rate = "consumer_byte_rate";
     let both = [ann, ("client-id", None)];
     let set = |value| alteration(&both, &[(rate, Some(value))]);
     let of_ip = |name| {
@@ -172,9 +173,12 @@ fn the_built_in_tool_changes_credentials_as_kafka_configs_does() {
     let descriptions = ["--entity-type users", "--user ann"];
     let steps = steps(&[CREDENTIAL_CHANGES, CREDENTIAL_REMOVALS], &descriptions);
     // After an error, Kafka's tool prints passwords. Ours hides the rest of their option.
-    let hide = |line: &str| match line.contains("secret") || line.contains("[hidden]") {
-        true => format!("{}\n", line.split_once('=').map_or(line, |it| it.0)),
-        false => format!("{line}\n"),
+    let hide = |line: &str| {
+        if line.contains("secret") || line.contains("[hidden]") {
+            format!("{}\n", line.split_once('=').map_or(line, |it| it.0))
+        } else {
+            format!("{line}\n")
+        }
     };
     let normalize = |broker: &Broker, text: &str| {
         normalize(broker, &text.lines().map(hide).collect::<String>())

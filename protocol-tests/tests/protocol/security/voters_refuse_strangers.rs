@@ -37,7 +37,8 @@ fn error_for_client(cluster: &Cluster, id: i32) -> i16 {
     let address = cluster.node(id).controller_address();
     let socket = cluster.wait_for("the port opens", || TcpStream::connect(&address).ok());
     socket.set_read_timeout(Some(LIMIT)).unwrap();
-    let (mut stream, mut response) = (rustls::StreamOwned::new(tls.unwrap(), socket), [0; 10]);
+    let mut stream = rustls::StreamOwned::new(tls.unwrap(), socket);
+    let mut response = [0; 10];
     stream
         .write_all(&raw_frame(API_OF_VOTERS, 0, false, &[]))
         .unwrap();

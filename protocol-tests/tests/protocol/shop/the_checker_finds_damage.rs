@@ -11,7 +11,8 @@ fn a_doubled_record_a_removed_one_and_a_changed_schema_are_found() {
         return;
     };
 
-    (shop.machines).ask("echo 0 | barnabas console-producer --sync --topic jobs");
+    shop.machines
+        .ask("echo 0 | barnabas console-producer --sync --topic jobs");
     assert_finds(&mut shop, "doubled: jobs 0");
 
     let first = json!({"partitions": [{"topic": "orders", "partition": 0, "offset": 1}]});

@@ -33,7 +33,8 @@ fn for_an_administrator_and_a_restricted_user() {
     }) else {
         return;
     };
-    let (machines, ports) = (&shop.machines, LOCATIONS.map(|_| free_port().to_string()));
+    let machines = &shop.machines;
+    let ports = LOCATIONS.map(|_| free_port().to_string());
     let [one, two] = [1, 2].map(|id| machines.address(id, 8080));
     let mut http = format!("access_log off; upstream both {{ server {one}; server {two}; }}");
     http.extend(

@@ -228,7 +228,8 @@ fn metadata_continues_while_the_deletion_of_a_damaged_log_hangs() {
 fn a_move_to_a_hanging_disk_leaves_its_source_working() {
     skip_unless_barnabas!();
     let (node, _, mut client) = start_node(&[]);
-    let (source, target) = (node.log_dir(), other_dir(&node));
+    let source = node.log_dir();
+    let target = other_dir(&node);
     let set_rate = |client: &mut Connection, rate| {
         let name = "replica.alter.log.dirs.io.max.bytes.per.second";
         assert_eq!(alter_option(client, (BROKER, "1"), name, rate), 0);

@@ -38,7 +38,8 @@ fn a_wrong_level_or_separator_in_log_dirs_names_the_directory_with_the_data() {
     skip_unless_barnabas!();
     let mut broker = with_records(&[], &[]);
     let path = broker.log_dir();
-    let (dir, above) = (utf8(&path), utf8(path.parent().unwrap()));
+    let dir = utf8(&path);
+    let above = utf8(path.parent().unwrap());
     for value in [
         above.to_owned(),
         format!("{dir};{dir}2"),
@@ -53,10 +54,8 @@ fn a_wrong_level_or_separator_in_log_dirs_names_the_directory_with_the_data() {
 fn a_single_node_without_its_metadata_log_keeps_its_topics() {
     skip_unless_barnabas!();
     let mut broker = with_records(&[], &[]);
-    let (log, aside) = (
-        broker.log_dir().join("__cluster_metadata-0"),
-        broker.directory().join("aside"),
-    );
+    let log = broker.log_dir().join("__cluster_metadata-0");
+    let aside = broker.directory().join("aside");
     fs::rename(&log, &aside).unwrap();
     assert_refused(&mut broker, "Put the metadata log back");
     fs::rename(&aside, &log).unwrap();
@@ -156,9 +155,11 @@ fn a_broker_that_joins_by_a_wrong_port_or_id_learns_the_way_out() {
     skip_unless_barnabas!();
     let mut cluster = Cluster::prepare_three_brokers(&[]);
     cluster.start_nodes(&[1, 4]);
-    let (broker_port, controller) = (cluster.node(1).bootstrap(), cluster.controller_bootstrap());
+    let broker_port = cluster.node(1).bootstrap();
+    let controller = cluster.controller_bootstrap();
     let mut joining = Broker::prepare(&[]);
-    let (port, dir) = (joining.port(), joining.log_dir());
+    let port = joining.port();
+    let dir = joining.log_dir();
     let file = |servers: &str, id: &str| {
         format!(
             "process.roles=broker\nnode.id=9\nlisteners=PLAINTEXT://127.0.0.1:{port}\nlog.dirs={}\n\
@@ -221,7 +222,8 @@ fn a_rebuild_names_the_records_that_it_loses_and_brokers_keep_a_copy() {
 fn the_plan_of_a_restore_names_a_topic_that_is_newer_than_the_backup() {
     skip_unless_barnabas!();
     let mut broker = with_records(&[], &[]);
-    let (dir, backup) = (broker.log_dir(), tempfile::tempdir().unwrap());
+    let dir = broker.log_dir();
+    let backup = tempfile::tempdir().unwrap();
     let metadata = dir.join("__cluster_metadata-0");
     for file in [files_below(&metadata), vec![dir.join("meta.properties")]].concat() {
         let copy = backup.path().join(file.strip_prefix(&dir).unwrap());

@@ -27,12 +27,14 @@ fn acknowledged_records_survive_repeated_kills() {
     let mut producers = start_python_script("busy_producers.py", &broker, &[codec]);
 
     let began = Instant::now();
-    let (mut parsed_lines, mut last_acked) = (0, BTreeMap::new());
+    let mut parsed_lines = 0;
+    let mut last_acked = BTreeMap::new();
     for kill in 0..KILLS {
         // Acknowledgements count once all producers are busy: an idempotent one reconnects late.
         let from = producers.line_count();
         let wanted = random.number_between(1, 3000);
-        let (mut acks, mut quiet) = (0, BTreeSet::from(TOPICS));
+        let mut acks = 0;
+        let mut quiet = BTreeSet::from(TOPICS);
         producers.wait_for_line(
             from,
             |line| {
@@ -163,7 +165,8 @@ fn parse_records<S: AsRef<str>>(
             continue;
         }
         let place = (topic.to_owned(), partition.parse().unwrap());
-        let (offset, number) = (offset.parse().unwrap(), number.parse().unwrap());
+        let offset = offset.parse().unwrap();
+        let number = number.parse().unwrap();
         assert!(offset >= 0, "an acknowledgement without an offset: {line}");
         let other = all.entry(place).or_default().insert(offset, number);
         assert_eq!(other, None, "two records have the same offset: {line}");

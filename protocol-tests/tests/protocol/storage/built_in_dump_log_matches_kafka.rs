@@ -250,7 +250,8 @@ fn a_large_file_takes_little_memory_and_a_closed_pipe_ends_the_tool() {
     let path = directory.path().join(format!("{FIRST}.log"));
     let batch = encode_batch(&[record(0, b"value")]);
     // A damaged length makes one batch of 256 MiB. The lines of the other batches fill the pipe.
-    let (file, length) = (File::create(&path).unwrap(), 1_u32 << 28);
+    let file = File::create(&path).unwrap();
+    let length = 1_u32 << 28;
     file.write_all_at(&batch, 0).unwrap();
     file.write_all_at(&length.to_be_bytes(), 8).unwrap();
     file.write_all_at(&batch.repeat(20_000), u64::from(length) + 12)
@@ -378,12 +379,11 @@ fn group_records(of_streams: bool) -> Vec<KeyAndValue> {
     let mut samples = samples("broker/coordinator/group/testdata/records.txt");
     samples.retain(|(name, ..)| name.starts_with("Streams") == of_streams);
     for (name, kind, version, fields) in samples {
-        records.push(match name.ends_with("Key") {
-            true => (Some([vec![0, kind], fields].concat()), None),
-            false => {
-                let key = records[records.len() - 1].0.clone();
-                (key, Some([vec![0, version], fields].concat()))
-            }
+        records.push(if name.ends_with("Key") {
+            (Some([vec![0, kind], fields].concat()), None)
+        } else {
+            let key = records[records.len() - 1].0.clone();
+            (key, Some([vec![0, version], fields].concat()))
         });
     }
     records

@@ -56,7 +56,8 @@ fn a_consumer_that_stops_reading_keeps_no_other_from_its_records() {
     broker.restart();
     let mut client = Connection::open(&broker);
     client.create_topic_with_leaders("t", PARTITIONS);
-    let (mut write, mut all) = (produce("t", -1, &[&[7; 100_000]]), fetch("t", 0));
+    let mut write = produce("t", -1, &[&[7; 100_000]]);
+    let mut all = fetch("t", 0);
     let mut one = all.clone();
     let template = all.topics[0].partitions.remove(0);
     for index in 0..PARTITIONS {
@@ -126,7 +127,8 @@ fn a_follower_acknowledges_no_record_whose_flush_has_found_no_descriptor() {
     let cluster = Cluster::start_three_brokers(&options);
     let options = [("flush.messages", "1"), ("segment.bytes", "1048576")];
     cluster.create_topic_on("t", &[&[1, 2]], &options);
-    let (mut client, value) = (cluster.connect(1), vec![7; 600_000]);
+    let mut client = cluster.connect(1);
+    let value = vec![7; 600_000];
     client.produce("t", -1, &[&value]);
     // The next record begins a segment, so its flush opens the directory.
     let follower = cluster.node(2);

@@ -180,11 +180,10 @@ fn compact_with_both_brokers(tools: &mut StockTools, directory: &Path) -> (Broke
         broker.stop();
     }
     let [ours, theirs] = pair;
-    let (our_text, their_text) = (
-        dump_all_topics(tools, &ours),
-        dump_all_topics(tools, &theirs),
-    );
-    let (our_logs, their_logs) = (compacted_logs_in(&our_text), compacted_logs_in(&their_text));
+    let our_text = dump_all_topics(tools, &ours);
+    let their_text = dump_all_topics(tools, &theirs);
+    let our_logs = compacted_logs_in(&our_text);
+    let their_logs = compacted_logs_in(&their_text);
     assert_same_lines(&our_logs, &their_logs);
     (ours, theirs)
 }
@@ -321,7 +320,8 @@ fn fetch_from_each_offset(broker: &Broker, topic: &str) -> String {
         let partition = &response.responses[0].partitions[0];
         assert_eq!(partition.error_code, 0, "{topic} {offset}");
         let fetched = partition.records.clone().unwrap_or_default();
-        let (length, sum) = (fetched.len(), checksum(&fetched));
+        let length = fetched.len();
+        let sum = checksum(&fetched);
         lines += &format!("{offset}: {length} bytes, checksum {sum:016x}\n");
     }
     lines

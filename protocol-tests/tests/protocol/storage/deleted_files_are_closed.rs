@@ -111,9 +111,10 @@ fn deleted_files_are_closed_however_they_are_deleted() {
 
     fill_topic(&broker, client, "moved", &[]);
     let is_in = |dir: &Path| dir.join("moved-0").exists();
-    let to = match is_in(&other) {
-        true => broker.log_dir(),
-        false => other.clone(),
+    let to = if is_in(&other) {
+        broker.log_dir()
+    } else {
+        other.clone()
     };
     assert_eq!(move_replica(client, "moved", utf8(&to)), 0);
     broker.wait_until("a move", || {

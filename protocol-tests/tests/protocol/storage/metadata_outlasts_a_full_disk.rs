@@ -81,7 +81,8 @@ fn producers_do_not_get_the_reserve_and_it_returns_with_the_snapshots() {
     create_topic(&mut client, "large", &[]);
     let dir = broker.log_dir().join(METADATA);
     let reserve = || fs::metadata(dir.join("quorum-reserve")).map_or(0, |it| it.len());
-    let (whole, mut rounds) = (reserve(), 0..);
+    let whole = reserve();
+    let mut rounds = 0..;
     for round in rounds.by_ref().take(20) {
         fill_with_records(&mut client, "large");
         change_metadata(&mut client, round);

@@ -79,10 +79,8 @@ fn the_directory_of_another_topic_is_renamed_to_stray() {
         assert_eq!(connection.produce(topic, -1, &[b"a record"]), 0);
     }
     broker.kill();
-    let (mine, other) = (
-        metadata_path(&broker, "mine"),
-        metadata_path(&broker, "other"),
-    );
+    let mine = metadata_path(&broker, "mine");
+    let other = metadata_path(&broker, "other");
     let own = fs::read(&mine).unwrap();
     fs::copy(other, &mine).unwrap();
     broker.restart();

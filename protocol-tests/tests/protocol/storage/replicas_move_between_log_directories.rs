@@ -69,9 +69,10 @@ fn location(client: &mut Connection, topic: &str) -> (Option<String>, bool) {
     for (dir, described) in describe_log_dirs(client) {
         let replicas = described.unwrap_or_default();
         for replica in replicas.get(&(topic.to_owned(), 0)).into_iter().flatten() {
-            match replica.is_future {
-                true => moves = true,
-                false => place = Some(dir.clone()),
+            if replica.is_future {
+                moves = true;
+            } else {
+                place = Some(dir.clone());
             }
         }
     }
@@ -149,7 +150,8 @@ fn a_new_partition_is_placed_in_the_log_directory_with_the_fewest() {
             .filter_map(|line| line.strip_prefix("directory.id="));
         lines.next().unwrap().to_owned()
     };
-    let (first, second) = (id(&broker.log_dir()), id(&other_dir(&broker)));
+    let first = id(&broker.log_dir());
+    let second = id(&other_dir(&broker));
     assert_eq!(
         move_replica(&mut client, "tc", utf8(&other_dir(&broker))),
         0
@@ -195,8 +197,10 @@ fn errors_of_a_move_between_log_directories_match_kafka() {
     let broker = start_with_two_log_dirs(&[("auto.create.topics.enable", "false")]);
     let mut client = Connection::open(&broker);
     create_topic(&mut client, "ta", &[]);
-    let (data, other) = (broker.log_dir(), other_dir(&broker));
-    let (data, other) = (utf8(&data), utf8(&other));
+    let data = broker.log_dir();
+    let other = other_dir(&broker);
+    let data = utf8(&data);
+    let other = utf8(&other);
     for unknown in ["/nowhere", "other", "", &format!("{other}/")] {
         assert_eq!(move_replica(&mut client, "ta", unknown), LOG_DIR_NOT_FOUND);
     }
@@ -292,7 +296,8 @@ fn record_batches_of_old_formats_are_moved_unchanged() {
     create_topic(&mut client, "old", &[]);
     let (first, _) = location(&mut client, "old");
     broker.stop();
-    let (data, other) = (broker.log_dir(), other_dir(&broker));
+    let data = broker.log_dir();
+    let other = other_dir(&broker);
     let (from, to) = match first.as_deref() {
         Some("other") => (other, data),
         _ => (data, other),
@@ -363,7 +368,8 @@ fn a_move_between_log_directories_can_be_observed_and_cancelled() {
         alter_option(&mut client, (BROKER, "1"), throttle, Some("1")),
         0
     );
-    let (data, other) = (broker.log_dir(), other_dir(&broker));
+    let data = broker.log_dir();
+    let other = other_dir(&broker);
     let copy_of = |client: &mut Connection| {
         let described = describe_log_dirs(client);
         let replicas = described["other"].clone().unwrap();

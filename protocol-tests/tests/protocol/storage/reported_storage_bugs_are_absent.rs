@@ -111,7 +111,8 @@ fn compaction_continues_after_records_are_deleted_beyond_the_cleaner_checkpoint(
     set_option(&mut client, "trimmed", lag, "9000000000000");
     let start = now_ms() - 1_000_000;
     for n in 0..20 {
-        let (key, value) = (format!("k{}", n % 5), format!("v{n}"));
+        let key = format!("k{}", n % 5);
+        let value = format!("v{n}");
         let record = keyed(&key, Some(&value), start + n * 2000, None);
         assert_eq!(send(&mut client, "trimmed", &record), (0, n));
     }
@@ -121,7 +122,8 @@ fn compaction_continues_after_records_are_deleted_beyond_the_cleaner_checkpoint(
         compacted_up_to(&broker, "trimmed") == 19
     });
     let row = |n: i64| {
-        let (key, value) = (format!("k{}", n % 5), format!("v{n}"));
+        let key = format!("k{}", n % 5);
+        let value = format!("v{n}");
         (n, key, Some(value), start + n * 2000)
     };
     // The active segment is not compacted, so its record does not replace the older one.
@@ -260,9 +262,10 @@ fn a_group_coordinator_loads_large_and_compacted_offsets() {
         compacted_up_to(&broker, "__consumer_offsets") > 2000
     });
     let mut wanted: Vec<_> = (0..1000).map(|index| (index, 4, 3000)).collect();
-    wanted[..10]
-        .iter_mut()
-        .for_each(|row| (row.1, row.2) = (5, 0));
+    wanted[..10].iter_mut().for_each(|row| {
+        row.1 = 5;
+        row.2 = 0;
+    });
     assert_eq!(committed_offsets(&mut client), wanted);
     broker.kill();
     broker.restart();

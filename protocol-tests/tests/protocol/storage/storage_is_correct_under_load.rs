@@ -141,12 +141,15 @@ fn count_syncs(broker: &Broker, topic: &str, sync_first: bool) -> (usize, usize)
         Ok(())
     };
     let (text, ()) = trace_system_calls(pid, broker.directory(), &options, work).unwrap();
-    let (mut syncs, mut answers, mut is_owed) = (0, 0, false);
+    let mut syncs = 0;
+    let mut answers = 0;
+    let mut is_owed = false;
     for line in text.lines() {
         if line.contains("pwritev(") {
             is_owed = true;
         } else if line.contains("fdatasync") && line.contains(" = 0") {
-            (syncs, is_owed) = (syncs + 1, false);
+            syncs = syncs + 1;
+            is_owed = false;
         } else if line.contains("sendmsg(") {
             answers += 1;
             assert!(

@@ -44,12 +44,14 @@ fn log_directories_of_other_brokers_are_rejected_with_the_errors_of_kafka() {
     ] {
         let mut broker = start_with_two_log_dirs(&[]);
         broker.stop();
-        let (data, other) = (broker.log_dir(), other_dir(&broker));
+        let data = broker.log_dir();
+        let other = other_dir(&broker);
         let own = meta_property(&data, key);
         let value = if value == "same" { &own } else { value };
         set_meta_property(&other, key, value);
         let printed = expect_failed_start(&mut broker);
-        let (data, other) = (utf8(&data), utf8(&other));
+        let data = utf8(&data);
+        let other = utf8(&other);
         let file = format!("{other}/meta.properties");
         let words = match key {
             "cluster.id" => {

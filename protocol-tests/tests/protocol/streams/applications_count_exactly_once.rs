@@ -91,7 +91,8 @@ fn three_instances_count_exactly_once_under_kills() {
     ];
     let mut cluster =
         Cluster::start_combined(3, &[SETTINGS, QUICK_FAILOVER, &replication].concat());
-    let (bootstrap, directory) = (cluster.bootstrap(), cluster.node(1).directory().to_owned());
+    let bootstrap = cluster.bootstrap();
+    let directory = cluster.node(1).directory().to_owned();
     for topic in ["input", "counts"] {
         cluster.create_topic(topic, 3, 3, &[]);
     }
@@ -104,7 +105,8 @@ fn three_instances_count_exactly_once_under_kills() {
     let mut instances = Vec::from_iter((0..3).map(|it| start_instance(&bootstrap, &directory, it)));
     instances.iter().for_each(wait_for_tasks);
 
-    let (began, mut steps) = (Instant::now(), 0);
+    let began = Instant::now();
+    let mut steps = 0;
     while steps == 0 || began.elapsed().as_secs() < seconds {
         write_input(&bootstrap);
         // Dropping a program kills it.

@@ -55,7 +55,8 @@ fn remove_mark(store: &Store) {
 /// Starts a copy with the offsets 0 to 9, which then writes, expires and deletes its topic.
 #[track_caller]
 pub(super) fn assert_harmless(copy: &mut Broker, store: &Store) {
-    let (objects, ready) = (store.objects(), copy.output().matches(READY).count());
+    let objects = store.objects();
+    let ready = copy.output().matches(READY).count();
     copy.restart();
     let mut client = Connection::open(copy);
     assert_log(&mut client, 0..10);
@@ -100,7 +101,8 @@ fn a_copy_is_behind_once_the_original_has_started_again() {
     let store = Store::new();
     let mut original = start_original(&store);
     original.stop();
-    let (mut copy, mark) = (copy_of(&original, &store), owner_of(&store)["mark"].clone());
+    let mut copy = copy_of(&original, &store);
+    let mark = owner_of(&store)["mark"].clone();
     original.restart();
     wait_until("the mark is renewed", || {
         mark.is_null() || owner_of(&store)["mark"] != mark
@@ -173,7 +175,8 @@ fn a_second_cluster_with_the_same_id_waits_for_an_operator() {
     let store = Store::new();
     let mut first = start_original(&store);
     first.stop();
-    let (mut second, objects) = (prepare(&store), store.objects());
+    let mut second = prepare(&store);
+    let objects = store.objects();
     second.restart();
     let mut client = Connection::open(&second);
     create(&mut client, &[LITTLE_LOCAL]);

@@ -203,10 +203,8 @@ fn one_copied_disk_does_not_stop_the_deletions_of_its_cluster() {
     });
     let former = owner_of(&store)["brokers"]["3"].clone();
     cluster.stop(3);
-    let (disk, copy) = (
-        cluster.node(3).log_dir(),
-        cluster.node(3).directory().join("copy"),
-    );
+    let disk = cluster.node(3).log_dir();
+    let copy = cluster.node(3).directory().join("copy");
     copy_dir(&disk, &copy);
     fs::remove_dir_all(&disk).unwrap();
     fs::rename(copy, disk).unwrap();

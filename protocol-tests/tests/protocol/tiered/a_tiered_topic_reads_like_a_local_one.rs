@@ -85,7 +85,8 @@ impl Twins {
             out.extend(zstd::encode_all(&plain[..], 1).unwrap());
             Ok(())
         };
-        let (mut batch, compress) = (BytesMut::new(), is_compressed.then_some(compress));
+        let mut batch = BytesMut::new();
+        let compress = is_compressed.then_some(compress);
         RecordBatchEncoder::encode_with_custom_compression(
             &mut batch, &records, &options, compress,
         )
@@ -130,10 +131,12 @@ fn consume(response: &PartitionData) -> Vec<Seen> {
     let mut listed = response.aborted_transactions.clone().unwrap_or_default();
     let mut aborting = BTreeSet::new();
     let see = |batch: Bytes| {
-        let (last_offset, producer) = (last_offset(&batch), number_at(&batch, 43));
+        let last_offset = last_offset(&batch);
+        let producer = number_at(&batch, 43);
         let begun = listed.extract_if(.., |it| it.first_offset <= last_offset);
         aborting.extend(begun.map(|it| it.producer_id.0));
-        let (is_transactional, is_marker) = (batch[22] & 0x10 != 0, batch[22] & 0x20 != 0);
+        let is_transactional = batch[22] & 0x10 != 0;
+        let is_marker = batch[22] & 0x20 != 0;
         // The type in the key of the marker is 0 for an abort.
         if is_marker && batch[69] == 0 {
             aborting.remove(&producer);
@@ -154,9 +157,11 @@ fn consume(response: &PartitionData) -> Vec<Seen> {
 }
 
 fn compare_fetches(client: &mut Connection, isolation: i8) {
-    let (start, end) = (client.start_offset("twin"), client.end_offset("twin", 0));
+    let start = client.start_offset("twin");
+    let end = client.end_offset("twin", 0);
     let request = |topic, offset| fetch(topic, offset).with_isolation_level(isolation);
-    let (mut all, mut next) = (Vec::new(), start);
+    let mut all = Vec::new();
+    let mut next = start;
     while next < end {
         all.extend(consume(&fetch_some(client, &request("twin", next))));
         next = all.last().unwrap().last_offset + 1;
@@ -335,7 +340,8 @@ fn a_share_group_gets_the_committed_remote_records() {
     let options = [share::EARLIEST, ("share.isolation.level", "read_committed")];
     set_group_options(&mut client, "g", &options);
     let member = Member::join(&mut client, "g", &["t"]);
-    let (mut session, mut records) = (Session::new(&node, "g", member.assignment[0]), Vec::new());
+    let mut session = Session::new(&node, "g", member.assignment[0]);
+    let mut records = Vec::new();
     while records.last().is_none_or(|(offset, _)| *offset < 9) {
         let fetched = session.fetch_some();
         assert_eq!(session.acknowledge(&fetched.all(ACCEPT)), 0);
@@ -369,7 +375,8 @@ fn a_consumer_at_the_local_start_never_is_out_of_range() {
     skip_unless_barnabas!();
     let store = Store::new();
     let node = store.start_node(&[("remote.log.manager.task.interval.ms", "1")]);
-    let (mut client, mut producer) = (Connection::open(&node), Connection::open(&node));
+    let mut client = Connection::open(&node);
+    let mut producer = Connection::open(&node);
     numbered::create(&mut client, &[LITTLE_LOCAL]);
     write(&mut client, 0..1);
     thread::scope(|scope| {

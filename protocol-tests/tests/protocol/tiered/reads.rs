@@ -41,7 +41,8 @@ pub(super) fn fetch_error(client: &mut Connection, topic: &str, offset: i64) -> 
 
 /// The whole batches of a response.
 pub(super) fn batches(response: &PartitionData) -> Vec<Bytes> {
-    let (mut rest, mut batches) = (response.records.clone().unwrap_or_default(), Vec::new());
+    let mut rest = response.records.clone().unwrap_or_default();
+    let mut batches = Vec::new();
     while let Some(length) = rest.get(8..12) {
         let length = 12 + u32::from_be_bytes(length.try_into().unwrap()) as usize;
         if length > rest.len() {

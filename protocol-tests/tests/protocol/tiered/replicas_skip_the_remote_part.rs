@@ -114,7 +114,8 @@ fn a_replica_can_begin_behind_the_last_copy_of_a_log_without_snapshots() {
         fs::remove_file(snapshot).unwrap();
     }
     cluster.restart(1);
-    let (mut client, local) = (move_to(&cluster, &[1]), size_of_segments(5));
+    let mut client = move_to(&cluster, &[1]);
+    let local = size_of_segments(5);
     set_options(&mut client, &[TIERED, ("local.retention.bytes", &local)]);
     wait_for_offset(&mut client, EARLIEST_LOCAL, 5);
     wait_for_offset(&mut client, LATEST_TIERED, 8);
@@ -192,7 +193,8 @@ fn a_new_leader_with_other_segments_counts_each_byte_once_and_overwrites_nothing
 #[test]
 fn a_follower_with_another_directory_keeps_its_segments() {
     skip_unless_barnabas!();
-    let (store, other) = (Store::new(), Store::new());
+    let store = Store::new();
+    let other = Store::new();
     let mut cluster = Cluster::prepare_three_brokers(&store.options(&[]));
     cluster.node_mut(2).set_option(URL, &other.url);
     cluster.start_all();

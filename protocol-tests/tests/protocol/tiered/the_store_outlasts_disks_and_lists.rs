@@ -148,7 +148,8 @@ fn segments_that_a_log_has_replaced_are_named_and_expire() {
     let mut node = store.start_node(&[]);
     create(&mut Connection::open(&node), &[]);
     write(&mut Connection::open(&node), 0..2);
-    let (log, old) = (node.log_dir().join("t-0"), node.directory().join("old"));
+    let log = node.log_dir().join("t-0");
+    let old = node.directory().join("old");
     node.stop();
     copy_dir(&log, &old);
     node.restart();
@@ -416,7 +417,8 @@ fn an_adoption_that_producers_overtake_reports_no_success() {
     node.restart();
     let adoption = begin_adoption(&node);
     write(&mut Connection::open(&node), 10..20);
-    let (status, output) = (adoption.wait_for_exit(LIMIT), adoption.output());
+    let status = adoption.wait_for_exit(LIMIT);
+    let output = adoption.output();
     let says_why = output.contains("t-0 was written to during");
     assert!(!status.success() && says_why, "{output}");
     let again = "tiered take-over --execute";
@@ -427,7 +429,8 @@ fn an_adoption_that_producers_overtake_reports_no_success() {
 #[test]
 fn a_copy_of_the_store_is_not_taken_over_for_brokers_that_use_the_original() {
     skip_unless_barnabas!();
-    let (store, copy) = (Store::new(), Store::new());
+    let store = Store::new();
+    let copy = Store::new();
     let mut node = restored_node(&store);
     expect_of(&node, REBUILD, 0, &[]);
     node.restart();
@@ -484,7 +487,8 @@ fn an_adoption_that_gives_up_one_log_waits_for_the_others() {
     // A new leader looks at the list.
     node.stop();
     node.restart();
-    let (status, output) = (repeated.wait_for_exit(LIMIT), repeated.output());
+    let status = repeated.wait_for_exit(LIMIT);
+    let output = repeated.output();
     let has_given_up = output.contains("Went on without the newer records of 1 log.");
     assert!(status.success() && has_given_up, "{output}");
     assert_eq!(Connection::open(&node).end_offset("other", 0), 3);
@@ -530,7 +534,8 @@ fn records_that_a_restored_log_has_got_are_not_replaced_by_those_in_the_store() 
 #[test]
 fn a_transactional_producer_goes_on_after_a_restore() {
     skip_unless_barnabas!();
-    let (store, filler) = (Store::new(), "x".repeat(900));
+    let store = Store::new();
+    let filler = "x".repeat(900);
     let mut node = store.start_node(&[]);
     let mut client = Connection::open(&node);
     create(&mut client, &[]);

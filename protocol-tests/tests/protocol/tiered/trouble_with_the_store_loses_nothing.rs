@@ -208,7 +208,8 @@ fn the_console_consumer_reports_a_lost_object_once_and_goes_on_when_it_is_back()
 #[test]
 fn a_segment_that_changes_on_the_disk_after_its_check_is_not_copied() {
     skip_unless_barnabas!();
-    let (store, rate) = (Store::new(), "remote.log.manager.copy.max.bytes.per.second");
+    let store = Store::new();
+    let rate = "remote.log.manager.copy.max.bytes.per.second";
     let mut node = Broker::prepare(&store.options(&[(rate, "1")]));
     let metrics = MetricsEndpoint::enable(&mut node);
     node.restart();
@@ -252,7 +253,8 @@ fn another_store_of_the_same_cluster_does_not_move_the_log_start() {
     wait_for_offset(&mut client, EARLIEST_LOCAL, 9);
     node.stop();
 
-    let (other, owner) = (Store::new(), "barnabas/owner");
+    let other = Store::new();
+    let owner = "barnabas/owner";
     let mut fields: serde_json::Value =
         serde_json::from_slice(&fs::read(store.path().join(owner)).unwrap()).unwrap();
     fields["store_id"] = "AnotherStoreId0000000A".into();

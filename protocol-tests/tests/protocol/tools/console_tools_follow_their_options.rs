@@ -22,7 +22,8 @@ const SMALL_INTERNAL_TOPICS: &[(&str, &str)] = &[
 fn options_of_the_consumer() {
     skip_unless_barnabas!();
     let broker = Broker::start();
-    let (mut client, servers) = (Connection::open(&broker), broker.bootstrap());
+    let mut client = Connection::open(&broker);
+    let servers = broker.bootstrap();
     client.create_topic("t", 1);
     let old = wire::encode_batch(&[kafka_protocol::records::Record {
         timestamp: wire::now_ms() - 7_200_000,
@@ -99,7 +100,8 @@ fn options_of_the_consumer() {
 fn options_and_input_of_the_producer() {
     skip_unless_barnabas!();
     let broker = Broker::start();
-    let (mut client, servers) = (Connection::open(&broker), broker.bootstrap());
+    let mut client = Connection::open(&broker);
+    let servers = broker.bootstrap();
     client.create_topic("t", 3);
     let write = |rest: &str| {
         run_tool(
@@ -191,7 +193,8 @@ fn a_signal_ends_the_producer_after_its_lingering_records() {
 fn a_pattern_does_not_bring_a_deleted_topic_back() {
     skip_unless_barnabas!();
     let broker = Broker::start();
-    let (mut client, servers) = (Connection::open(&broker), broker.bootstrap());
+    let mut client = Connection::open(&broker);
+    let servers = broker.bootstrap();
     let consumer = start_tool(&servers, "console-consumer --include t.* --from-beginning");
     for topic in ["t1", "t2"] {
         client.create_topic(topic, 1);
@@ -206,7 +209,8 @@ fn a_pattern_does_not_bring_a_deleted_topic_back() {
 fn a_topic_that_is_created_anew_is_read_from_its_first_record() {
     skip_unless_barnabas!();
     let broker = Broker::start_with(SMALL_INTERNAL_TOPICS);
-    let (mut client, servers) = (Connection::open(&broker), broker.bootstrap());
+    let mut client = Connection::open(&broker);
+    let servers = broker.bootstrap();
     client.create_topic("t", 1);
     client.produce("t", -1, &[b"old"]);
     let line = "console-consumer --include t --from-beginning --group g";
@@ -228,7 +232,8 @@ fn a_topic_that_is_created_anew_is_read_from_its_first_record() {
 fn options_that_kafka_drops_in_silence_are_named() {
     skip_unless_barnabas!();
     let broker = Broker::start_with(SMALL_INTERNAL_TOPICS);
-    let (mut client, servers) = (Connection::open(&broker), broker.bootstrap());
+    let mut client = Connection::open(&broker);
+    let servers = broker.bootstrap();
     client.create_topic("t", 1);
     protocol_tests::metrics::commit(&mut client, "g", "t", 0);
     let delete = run_tool(&servers, "consumer-groups --delete --group g --dry-run", "");
@@ -306,7 +311,8 @@ fn a_record_without_acknowledgement_follows_a_closed_connection() {
 fn the_consumer_reads_to_the_end_or_the_last_records() {
     skip_unless_barnabas!();
     let broker = Broker::start_with(SMALL_INTERNAL_TOPICS);
-    let (mut client, servers) = (Connection::open(&broker), broker.bootstrap());
+    let mut client = Connection::open(&broker);
+    let servers = broker.bootstrap();
     client.create_topic("t", 2);
     let read = |rest: &str| {
         output(
@@ -353,7 +359,8 @@ fn the_consumer_reads_to_the_end_or_the_last_records() {
 fn the_performance_tests_count_what_was_written_and_read() {
     skip_unless_barnabas!();
     let broker = Broker::start_with(SMALL_INTERNAL_TOPICS);
-    let (mut client, servers) = (Connection::open(&broker), broker.bootstrap());
+    let mut client = Connection::open(&broker);
+    let servers = broker.bootstrap();
     client.create_topic("t", 4);
     let plain = format!(
         "kafka-producer-perf-test.sh --topic t --num-records 4096 --record-size 256 --throughput -1 \

@@ -59,7 +59,8 @@ fn expect_failure(broker: &Broker, line: &str, cause: &str) -> Output {
 
 #[track_caller]
 fn run_script(broker: &Broker, line: &str, input: &str) -> Output {
-    let (servers, (tool, rest)) = (broker.bootstrap(), line.split_once(' ').unwrap());
+    let servers = broker.bootstrap();
+    let (tool, rest) = line.split_once(' ').unwrap();
     run_tool(
         &servers,
         &format!("kafka-{tool}.sh --bootstrap-server {servers} {rest}"),
@@ -141,7 +142,8 @@ fn refused_records_are_counted_and_the_others_are_written() {
 fn a_reader_with_an_end_fails_if_a_deletion_overtakes_it() {
     skip_unless_barnabas!();
     let broker = start();
-    let (servers, mut client) = (broker.bootstrap(), Connection::open(&broker));
+    let servers = broker.bootstrap();
+    let mut client = Connection::open(&broker);
     for _ in 0..20 {
         client.produce("t", -1, &[&vec![b'x'; 500_000]]);
     }
@@ -272,7 +274,8 @@ fn an_error_is_one_line_without_classes_of_java() {
 fn the_producer_warns_of_a_byte_order_mark() {
     skip_unless_barnabas!();
     let broker = start();
-    let (line, input) = ("console-producer --topic t", "\u{feff}a\n");
+    let line = "console-producer --topic t";
+    let input = "\u{feff}a\n";
     assert_says(
         &run_tool(&broker.bootstrap(), line, input),
         0,

@@ -16,7 +16,8 @@ fn the_address_comes_from_a_flag_a_file_or_a_variable() {
     skip_unless_barnabas!();
     let broker = Broker::start();
     Connection::open(&broker).create_topic("orders", 1);
-    let (servers, nowhere) = (broker.bootstrap(), format!("127.0.0.1:{}", free_port()));
+    let servers = broker.bootstrap();
+    let nowhere = format!("127.0.0.1:{}", free_port());
     let file = broker.directory().join("client.properties");
     fs::write(
         &file,
@@ -52,7 +53,8 @@ fn the_address_comes_from_a_flag_a_file_or_a_variable() {
 #[test]
 fn every_command_has_a_line_of_help_and_a_misspelled_one_a_suggestion() {
     skip_unless_barnabas!();
-    let (help, scripts) = (output("", "--help"), output("", "scripts"));
+    let help = output("", "--help");
+    let scripts = output("", "scripts");
     let built_in = scripts.lines().filter(|it| !it.contains("not built in"));
     for name in built_in.filter_map(|it| it.split_whitespace().last()) {
         let is_its_line = |line: &str| {
@@ -100,12 +102,11 @@ fn shells_complete_commands_and_options() {
 fn start_has_flags_for_the_port_the_data_and_the_resources() {
     skip_unless_barnabas!();
     let place = Broker::prepare(&[]);
-    let (data, resources) = (
-        place.directory().join("own"),
-        place.directory().join("resources.yaml"),
-    );
+    let data = place.directory().join("own");
+    let resources = place.directory().join("resources.yaml");
     fs::write(&resources, "topics:\n  orders: {}\n").unwrap();
-    let (port, http) = (free_port(), free_port());
+    let port = free_port();
+    let http = free_port();
     let flags = format!(
         "--port {port} --http 127.0.0.1:{http} --data-dir {} --resources {}",
         data.display(),
@@ -130,10 +131,8 @@ fn start_has_flags_for_the_port_the_data_and_the_resources() {
 fn a_failed_connection_says_at_once_what_to_pass() {
     skip_unless_barnabas!();
     let port = free_port();
-    let (place, listener) = (
-        Broker::prepare(&[]),
-        format!("SASL_PLAINTEXT://127.0.0.1:{port}"),
-    );
+    let place = Broker::prepare(&[]);
+    let listener = format!("SASL_PLAINTEXT://127.0.0.1:{port}");
     let _node = start_tool(
         "",
         &format!(

@@ -43,7 +43,8 @@ fn capacity_reads_the_local_retention_of_an_applied_topic() {
     let directory = tempfile::tempdir().unwrap();
     let url = format!("file://{}/store", utf8(directory.path()));
     let broker = Broker::start_with(&[("remote.log.storage.url", &url)]);
-    let (file, servers) = (directory.path().join("resources.yaml"), broker.bootstrap());
+    let file = directory.path().join("resources.yaml");
+    let servers = broker.bootstrap();
     let topics = "topics:\n  plain: {partitions: 1}\n  \
                   tiered: {config: {remote.storage.enable: true, local.retention.ms: 60000}}\n";
     fs::write(&file, topics).unwrap();
@@ -75,7 +76,8 @@ fn balance_plans_and_copies_only_the_local_bytes() {
             ),
         ],
     );
-    let (servers, mut client) = (cluster.node(1).bootstrap(), cluster.connect(1));
+    let servers = cluster.node(1).bootstrap();
+    let mut client = cluster.connect(1);
     let create =
         "topics --create --topic t --replica-assignment 1 --config remote.storage.enable=true";
     output(&servers, create);

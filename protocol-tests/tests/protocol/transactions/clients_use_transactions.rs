@@ -235,13 +235,13 @@ fn mask_table(broker: &Broker, text: &str) -> String {
     }
     let mask_row = |row: &str| {
         let cells = row.split('\t').map(str::trim).enumerate();
-        let cells =
-            cells.map(
-                |(column, cell)| match is_time(column) && cell.parse::<u64>().is_ok() {
-                    true => "TIME",
-                    false => cell,
-                },
-            );
+        let cells = cells.map(|(column, cell)| {
+            if is_time(column) && cell.parse::<u64>().is_ok() {
+                "TIME"
+            } else {
+                cell
+            }
+        });
         cells.collect::<Vec<_>>().join("|") + "\n"
     };
     let mut rows: Vec<_> = text.lines().map(mask_row).collect();
@@ -273,7 +273,8 @@ fn check_pipeline_under_kills(nodes: u8) {
         start_java_source_at("ExactlyOnce.java", &cluster.bootstrap(), &[utf8(&state)]);
     pipeline.wait_for_line(0, |line| line == "running", LIMIT);
 
-    let (began, mut kills) = (Instant::now(), 0);
+    let began = Instant::now();
+    let mut kills = 0;
     while kills < 3 || began.elapsed().as_secs() < seconds {
         kills += 1;
         let from = pipeline.lines().len();
@@ -301,7 +302,8 @@ fn check_pipeline_under_kills(nodes: u8) {
 }
 
 fn start_cluster_for_pipeline(nodes: u8) -> Cluster {
-    let (replicas, min_isr) = (nodes.to_string(), nodes.min(2).to_string());
+    let replicas = nodes.to_string();
+    let min_isr = nodes.min(2).to_string();
     let replication = [
         ("default.replication.factor", replicas.as_str()),
         ("offsets.topic.replication.factor", &replicas),

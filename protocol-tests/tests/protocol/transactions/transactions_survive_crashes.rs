@@ -188,7 +188,8 @@ impl Crash {
             producer.send(client, topic, self.partition, "first");
         }
         producer.send_offset(client, &self.id, "a", OFFSET);
-        let (epoch, commit) = (producer.epoch, self.fate != Fate::Aborted);
+        let epoch = producer.epoch;
+        let commit = self.fate != Fate::Aborted;
         producer.end(client, commit);
         wait_for_state(
             client,
@@ -276,7 +277,8 @@ impl Crash {
 }
 
 fn batch_positions(log: &[u8]) -> Vec<usize> {
-    let (mut positions, mut at) = (Vec::new(), 0);
+    let mut positions = Vec::new();
+    let mut at = 0;
     while let Some(length) = log.get(at + 8..at + 12) {
         positions.push(at);
         at += 12 + u32::from_be_bytes(length.try_into().unwrap()) as usize;

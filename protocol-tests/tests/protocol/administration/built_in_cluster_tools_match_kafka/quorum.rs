@@ -247,7 +247,8 @@ fn tools_find_the_controller_that_has_taken_over() {
         ("super.users", "User:ANONYMOUS"),
     ];
     let mut cluster = Cluster::start_combined(3, &[QUICK_FAILOVER, &acls].concat());
-    let (brokers, controllers) = (cluster.bootstrap(), cluster.controller_bootstrap());
+    let brokers = cluster.bootstrap();
+    let controllers = cluster.controller_bootstrap();
     let run = |line: &str| {
         let line = line.replace("SERVERS", &format!("--bootstrap-server {brokers}"));
         let line = line.replace("VOTERS", &format!("--bootstrap-controller {controllers}"));

@@ -38,9 +38,12 @@ fn wrong_options_and_files_get_the_messages_of_kafkas_tools() {
     compare("built_in_reassignment_arguments", SOURCE, |session| {
         let node = Broker::prepare(&[]);
         // Each parser of JSON has its own words.
-        session.mask = |text| match text.contains("[Source: ") || text.contains("not valid JSON") {
-            true => "invalid JSON\n".to_owned(),
-            false => text.to_owned(),
+        session.mask = |text| {
+            if text.contains("[Source: ") || text.contains("not valid JSON") {
+                "invalid JSON\n".to_owned()
+            } else {
+                text.to_owned()
+            }
         };
         let mut run = |tool: &str, lines: &[&str]| session.run(&[&node], tool, lines);
         run("kafka-reassign-partitions", REASSIGN_OPTIONS);
@@ -311,11 +314,13 @@ fn replicas_move_between_directories_as_with_kafkas_tool() {
 
 /// Runs the sub-command with a file in the directory of a node, and returns all that it prints.
 fn reassign(node: &Broker, options: &str, file: &str) -> String {
-    let kind = match options.contains("--generate") {
-        true => "--topics-to-move-json-file",
-        false => "--reassignment-json-file",
+    let kind = if options.contains("--generate") {
+        "--topics-to-move-json-file"
+    } else {
+        "--reassignment-json-file"
     };
-    let (address, file) = (node.bootstrap(), node.directory().join(file));
+    let address = node.bootstrap();
+    let file = node.directory().join(file);
     let mut arguments = vec!["--bootstrap-server", &address, kind, utf8(&file)];
     arguments.extend(options.split(' '));
     let output = run_built_in_tool("reassign-partitions", &arguments, b"");

@@ -11,7 +11,8 @@ fn the_leader_is_removed_from_the_voters_and_added_again() {
     let mut cluster = Cluster::prepare(&nodes, &[]);
     cluster.set_discovery(Discovery::InitialControllers);
     cluster.start_all();
-    let (brokers, controllers) = (cluster.bootstrap(), cluster.controller_bootstrap());
+    let brokers = cluster.bootstrap();
+    let controllers = cluster.controller_bootstrap();
     let run = |address: [&str; 2], line: &str| {
         let arguments: Vec<&str> = address.into_iter().chain(line.split(' ')).collect();
         run_built_in_tool("kafka-metadata-quorum", &arguments, b"")

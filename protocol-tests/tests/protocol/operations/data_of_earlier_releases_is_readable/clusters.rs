@@ -321,8 +321,10 @@ fn check_new_producer_id(cluster: &Cluster) {
 /// Gives each node a listener for SCRAM, and returns their addresses.
 fn add_login_listeners(cluster: &mut Cluster) -> Vec<String> {
     let addresses = cluster.ids().into_iter().map(|id| {
-        let (node, login) = (cluster.node_mut(id), format!("127.0.0.1:{}", free_port()));
-        let (plain, controller) = (node.bootstrap(), node.controller_address());
+        let node = cluster.node_mut(id);
+        let login = format!("127.0.0.1:{}", free_port());
+        let plain = node.bootstrap();
+        let controller = node.controller_address();
         let listeners = format!("PLAINTEXT://{plain},CONTROLLER://{controller},LOGIN://{login}");
         node.set_option("listeners", &listeners);
         let protocols = "PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT,LOGIN:SASL_PLAINTEXT";

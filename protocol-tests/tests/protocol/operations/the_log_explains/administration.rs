@@ -123,7 +123,8 @@ impl Administration {
         let mut cluster = Cluster::prepare(&nodes.map(|it| (BrokerKind::Barnabas, it)), &options);
         cluster.set_discovery(Discovery::InitialControllers);
         cluster.set_first_voters(&[3]);
-        let (node, port) = (cluster.node_mut(1), free_port());
+        let node = cluster.node_mut(1);
+        let port = free_port();
         let listeners = format!(
             "PLAINTEXT://{},SASL_PLAINTEXT://127.0.0.1:{port}",
             node.bootstrap()
@@ -156,7 +157,8 @@ impl Administration {
     /// Expects a line of the broker (1) or the controller (3) that names the user.
     #[track_caller]
     fn expect(&mut self, node: i32, api: &str, message: &str, mut fields: Value) {
-        (fields["api"], fields["message"]) = (api.into(), message.into());
+        fields["api"] = api.into();
+        fields["message"] = message.into();
         let line = expect_line(self.cluster.node(node), fields);
         let requester = json!({"logger": AUDIT, "principal": "User:ann", "address": "127.0.0.1"});
         assert!(has_fields(&line, &requester), "{line}");
@@ -480,7 +482,8 @@ impl Administration {
         let request = raw_frame(94, 0, true, &[0, 0, 0, 4, 0]);
         self.client.send(&request).unwrap();
         self.client.receive().unwrap();
-        let (api, fields) = ("UnregisterController", json!({"resource": "4"}));
+        let api = "UnregisterController";
+        let fields = json!({"resource": "4"});
         self.expect(3, api, "unregistered a controller", fields);
         // The controller still runs, so it registers again and can be removed once more.
         let client = &mut self.client;

@@ -74,7 +74,8 @@ fn the_life_of_a_consumer_is_in_the_log() {
         &broker,
         &["-G", "g", "-X", "client.id=reader", "-e", "orders"],
     );
-    let (joined, left) = ("a member has joined", "a member has left");
+    let joined = "a member has joined";
+    let left = "a member has left";
     let first =
         json!({"message": BEGINS, "reason": joined, "client_id": "reader", "host": "/127.0.0.1"});
     let member = &expect_line(&broker, first)["member"];

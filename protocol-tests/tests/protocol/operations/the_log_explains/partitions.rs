@@ -70,7 +70,8 @@ fn the_failure_and_the_return_of_a_broker_are_explained() {
 
     cluster.stop(2);
     reassign(&mut cluster.connect(1), "moved", Some(&[2]));
-    let (broker, controller) = (cluster.node(1), cluster.node(4));
+    let broker = cluster.node(1);
+    let controller = cluster.node(4);
     let reason = "the old leader is shutting down";
     for node in [broker, controller] {
         expect_line(
@@ -235,7 +236,8 @@ fn a_follower_that_survives_its_quorum_reports_the_outage() {
 fn check_outage(survivor: usize) {
     let nodes = [(BrokerKind::Barnabas, Roles::Both); 3];
     let mut cluster = start_cluster_with_json(Cluster::prepare(&nodes, &[SHORT_SESSION]));
-    let (active, mut ids) = (cluster.active_controller(), cluster.ids());
+    let active = cluster.active_controller();
+    let mut ids = cluster.ids();
     ids.sort_by_key(|id| *id != active);
     for id in &ids[1..] {
         let message = "another node is the active controller";

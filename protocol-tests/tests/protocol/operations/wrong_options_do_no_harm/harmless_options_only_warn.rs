@@ -28,7 +28,8 @@ fn with_addresses(variables: &str) -> (String, u16) {
 
 #[track_caller]
 fn assert_serves_with_warning(variables: &str, words: &str) {
-    let (directory, (variables, port)) = (tempfile::tempdir().unwrap(), with_addresses(variables));
+    let directory = tempfile::tempdir().unwrap();
+    let (variables, port) = with_addresses(variables);
     let node = start_without_file(directory.path(), &variables);
     node.wait_for_line(0, |line| line.contains(STARTED), LIMIT);
     let is_warning = |line: &String| !line.contains("INFO") && line.contains(words);

@@ -38,7 +38,8 @@ fn consumers_outlast_their_tokens_and_sessions() {
         Library::KafkaJs,
     ]
     .map(|client_library| setup.client(client_library));
-    let (mut topics, mut waiting) = (Vec::new(), BTreeSet::new());
+    let mut topics = Vec::new();
+    let mut waiting = BTreeSet::new();
     for (at, client) in clients.iter_mut().enumerate() {
         let name = format!("{:?}", client.client_library);
         for (listener, mechanism, user) in [
@@ -50,7 +51,8 @@ fn consumers_outlast_their_tokens_and_sessions() {
             waiting.insert(user);
         }
     }
-    let (mut writer, mut written) = (Connection::open(&setup.broker), Vec::new());
+    let mut writer = Connection::open(&setup.broker);
+    let mut written = Vec::new();
     let mut write = || {
         let value = written.len().to_string();
         for (_, topic) in &topics {
@@ -64,7 +66,8 @@ fn consumers_outlast_their_tokens_and_sessions() {
     }
 
     // Only the log of Barnabas shows whether a client has kept its connection.
-    let (began, mut logins) = (Instant::now(), Logins::default());
+    let began = Instant::now();
+    let mut logins = Logins::default();
     while !waiting.is_empty() {
         assert!(
             began.elapsed() < LIMIT,
@@ -211,10 +214,8 @@ fn a_delegation_token_acts_as_its_owner_until_it_expires() {
             b"",
         )
     };
-    let (alice, create) = (
-        "username=alice password=\"alice-secret\"",
-        ["--create", "--max-life-time-period", "-1"],
-    );
+    let alice = "username=alice password=\"alice-secret\"";
+    let create = ["--create", "--max-life-time-period", "-1"];
     let create_for = |owner: &str| {
         let arguments = [&create[..], &["--owner-principal", owner]].concat();
         let table = tool(alice, &arguments).expect_success().text();
@@ -225,9 +226,11 @@ fn a_delegation_token_acts_as_its_owner_until_it_expires() {
         let words: Vec<_> = row.split_whitespace().collect();
         (words[0].to_owned(), words[1].to_owned())
     };
-    let ((id, hmac), (bobs_id, bobs_hmac)) = (create_for("User:alice"), create_for("User:bob"));
+    let (id, hmac) = create_for("User:alice");
+    let (bobs_id, bobs_hmac) = create_for("User:bob");
 
-    let (mut java, mut go) = (setup.client(Library::Java), setup.client(Library::FranzGo));
+    let mut java = setup.client(Library::Java);
+    let mut go = setup.client(Library::FranzGo);
     let login = format!("DELEGATION {id} {hmac}");
     java.expect_success(Listener::Clear, &login);
     go.expect_success(Listener::Tls, &login);

@@ -128,7 +128,8 @@ impl Setup {
     }
 
     fn configure_mechanisms(&mut self, listener: Listener, users: &[&str]) {
-        let (keys, authority) = (self.keys_url(listener), self.file("ca.pem"));
+        let keys = self.keys_url(listener);
+        let authority = self.file("ca.pem");
         let prefix = format!("listener.name.{}", listener.name().to_lowercase());
         let mut set = |name: &str, value: &str| {
             self.broker.set_option(&format!("{prefix}.{name}"), value);
@@ -211,7 +212,8 @@ impl Setup {
     /// Writes the properties of a tool. `entry` is a login module with its options.
     pub(super) fn properties(&self, listener: Listener, entry: &str, more: &str) -> PathBuf {
         let file = self.broker.directory().join("client.properties");
-        let (protocol, authority) = (listener.protocol(), self.file("ca.pem"));
+        let protocol = listener.protocol();
+        let authority = self.file("ca.pem");
         let text = format!(
             "security.protocol={protocol}
              ssl.truststore.type=PEM
@@ -232,7 +234,9 @@ impl Setup {
     }
 
     pub(super) fn client(&self, client_library: Library) -> Client<'_> {
-        let (broker, url, authority) = (&self.broker, self.token_url(false), self.file("ca.pem"));
+        let broker = &self.broker;
+        let url = self.token_url(false);
+        let authority = self.file("ca.pem");
         let python = |name| start_python_script("logins.py", broker, &[&url, &authority, name]);
         let program = match client_library {
             Library::Java => start_java_source("Logins.java", broker, &[&url, &authority]),
@@ -265,7 +269,8 @@ impl Client<'_> {
         self.tasks += 1;
         let topic = format!("{:?}-{}", self.client_library, self.tasks);
         Connection::open(&self.setup.broker).create_topic_with_leaders(&topic, 1);
-        let (protocol, address) = (listener.protocol(), self.setup.address(listener));
+        let protocol = listener.protocol();
+        let address = self.setup.address(listener);
         self.program
             .write_line(&format!("{task} {topic} {protocol} {address} {login}"));
         topic
@@ -314,7 +319,8 @@ impl Client<'_> {
 
     /// The values that a task has read so far.
     pub(super) fn values(&self, topic: &str) -> Vec<String> {
-        let (prefix, lines) = (format!("{topic} read "), self.program.lines());
+        let prefix = format!("{topic} read ");
+        let lines = self.program.lines();
         lines
             .iter()
             .filter_map(|it| it.strip_prefix(&prefix))

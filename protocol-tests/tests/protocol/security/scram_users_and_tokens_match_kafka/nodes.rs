@@ -73,12 +73,14 @@ impl Nodes {
 
     fn add_tls_listener(&mut self, id: i32) {
         let node = self.cluster.node(id);
-        let (plain, secure) = (node.bootstrap(), self.tls_address(id));
+        let plain = node.bootstrap();
+        let secure = self.tls_address(id);
         let mut listeners = format!("PLAINTEXT://{plain},SSL://{secure}");
         if id == 1 {
             listeners += &format!(",CONTROLLER://{}", node.controller_address());
         }
-        let (keys, authority) = (self.file("server.pem"), self.file("ca.crt"));
+        let keys = self.file("server.pem");
+        let authority = self.file("ca.crt");
         let protocols = "PLAINTEXT:PLAINTEXT,SSL:SSL,CONTROLLER:PLAINTEXT";
         for (name, value) in [
             ("listeners", &*listeners),

@@ -93,7 +93,8 @@ fn sort_credentials(text: &str) -> String {
 
 fn run_token_steps(nodes: &Nodes, session: &mut ToolSession) {
     let broker = nodes.cluster.node(1);
-    let (mut id, mut hmac) = ("ID".to_owned(), "HMAC".to_owned());
+    let mut id = "ID".to_owned();
+    let mut hmac = "HMAC".to_owned();
     for (user, arguments) in TOKEN_STEPS {
         let call = step(&format!(
             "kafka-delegation-tokens --bootstrap-server {} --command-config {} {}",

@@ -58,10 +58,8 @@ impl Certificates {
             fs::write(&path, key + &certificates).unwrap();
             utf8(&path).to_owned()
         };
-        let (keys, trust) = (
-            store("keys", read(chain[0], "key"), chain),
-            store("trust", String::new(), trusted),
-        );
+        let keys = store("keys", read(chain[0], "key"), chain);
+        let trust = store("trust", String::new(), trusted);
         vec![
             ("ssl.keystore.type", "PEM".to_owned()),
             ("ssl.keystore.location", keys),
@@ -301,7 +299,8 @@ fn a_new_authority_between_brokers_must_be_trusted_before_it_is_used() {
         tool.args(["--bootstrap-server", &cluster.node(1).bootstrap()]);
         run("configs", &mut tool, b"", LIMIT)
     };
-    let (keys, trust) = (&new[1], &new[3]);
+    let keys = &new[1];
+    let trust = &new[3];
     let refused = change(keys).all_text();
     let cause = "Validation of dynamic config update of SSLFactory failed: \
                  javax.net.ssl.SSLHandshakeException";

@@ -37,10 +37,8 @@ fn a_single_node_returns_with_all_that_it_had() {
     skip_unless_barnabas!();
     let site = Site::new();
     let mut node = site.prepare(&[&[AUTHORIZER, ALLOW_EVERYONE], QUICK_GROUPS].concat());
-    let (registry, console) = (
-        Registry::enable(&mut node.broker),
-        Console::enable(&mut node.broker),
-    );
+    let registry = Registry::enable(&mut node.broker);
+    let console = Console::enable(&mut node.broker);
     let client = &mut node.start();
     create_with_remote_part(client);
     let jobs = (client.create_topic("jobs", 1), 0);
@@ -116,7 +114,8 @@ fn a_single_node_returns_with_all_that_it_had() {
 #[test]
 fn a_user_logs_in_with_its_rights_after_a_clean_stop_between_two_cuts() {
     skip_unless_barnabas!();
-    let (site, secured) = (Site::new(), format!("127.0.0.1:{}", free_port()));
+    let site = Site::new();
+    let secured = format!("127.0.0.1:{}", free_port());
     let mut node = site.prepare(&[
         AUTHORIZER,
         ("super.users", "User:ANONYMOUS"),
@@ -192,7 +191,8 @@ fn transfers_are_whole_and_deleted_keys_stay_deleted_whenever_the_disk_is_lost()
                 .filter(|it| it.extension().unwrap() == "complete")
                 .count()
         };
-        let (cuts, mut next) = (complete(), done + 1);
+        let cuts = complete();
+        let mut next = done + 1;
         node.broker.wait_until("cuts fall between the steps", || {
             (next..next + 10).for_each(|number| transfer(&mut client, number));
             next += 10;

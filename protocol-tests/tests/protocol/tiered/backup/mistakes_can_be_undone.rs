@@ -28,7 +28,8 @@ const UNREACHABLE: (&str, &str) = ("advertised.listeners", "PLAINTEXT://255.255.
 fn a_running_cluster_keeps_its_store_and_a_silent_one_can_take_it_back() {
     skip_unless_barnabas!();
     let site = Site::new();
-    let (mut original, mut node) = (site.prepare(&[]), site.prepare(&[]));
+    let mut original = site.prepare(&[]);
+    let mut node = site.prepare(&[]);
     let client = &mut original.start();
     client.create_topic("t", 1);
     original.wait_for_cut();
@@ -73,7 +74,8 @@ fn a_running_cluster_that_requires_a_login_keeps_its_store() {
     ];
     let [mut original, node] = [(); 2].map(|()| {
         let mut node = site.prepare(&options);
-        let (open, port) = (node.broker.bootstrap(), free_port());
+        let open = node.broker.bootstrap();
+        let port = free_port();
         let listeners = format!("PLAINTEXT://{open},SASL_PLAINTEXT://127.0.0.1:{port}");
         node.broker.set_option("listeners", &listeners);
         node
@@ -90,7 +92,8 @@ fn a_running_cluster_that_requires_a_login_keeps_its_store() {
 #[test]
 fn a_busy_cluster_that_cannot_be_reached_keeps_its_store() {
     skip_unless_barnabas!();
-    let (site, interval) = (Site::new(), ("backup.interval.ms", "3000"));
+    let site = Site::new();
+    let interval = ("backup.interval.ms", "3000");
     let mut original = site.prepare(&[UNREACHABLE, interval]);
     let node = site.prepare(&[interval]);
     let mut client = original.start();
@@ -114,7 +117,8 @@ fn a_busy_cluster_that_cannot_be_reached_keeps_its_store() {
 fn a_former_address_without_a_route_is_no_proof_of_a_stop() {
     skip_unless_barnabas!();
     let site = Site::new();
-    let (mut original, node) = (site.prepare(&[UNREACHABLE]), site.prepare(&[]));
+    let mut original = site.prepare(&[UNREACHABLE]);
+    let node = site.prepare(&[]);
     original.start().create_topic("t", 1);
     original.wait_for_cut();
     node.expect("restore", 0, &["cannot check that", "255.255.255.255:1"]);

@@ -134,11 +134,9 @@ pub(super) fn put(client: &mut Connection, topic: &str, key: &str, value: Option
 /// The last value of each key that is not deleted.
 #[track_caller]
 pub(super) fn table(client: &mut Connection, topic: &str) -> BTreeMap<Bytes, Bytes> {
-    let (mut offset, end, mut table) = (
-        client.start_offset(topic),
-        client.end_offset(topic, 0),
-        BTreeMap::new(),
-    );
+    let mut offset = client.start_offset(topic);
+    let end = client.end_offset(topic, 0);
+    let mut table = BTreeMap::new();
     while offset < end {
         let mut bytes = fetch_some(client, &fetch(topic, offset)).records.unwrap();
         offset += 1;

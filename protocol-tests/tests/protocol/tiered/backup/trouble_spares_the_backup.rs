@@ -71,7 +71,8 @@ fn a_bucket_that_hangs_is_logged_before_its_requests_fail() {
     let Some(store) = Minio::start() else {
         return skip("MinIO is not installed");
     };
-    let (site, link) = (Site::new(), Link::to(&store.address()));
+    let site = Site::new();
+    let link = Link::to(&store.address());
     let mut node = site.prepare(&[]);
     minio::set_bucket_and_keys(&mut node.broker, &link.address());
     let client = &mut node.start();
@@ -106,10 +107,8 @@ fn damage_is_named_and_the_last_whole_cut_is_offered() {
     let [cut, pack] = ["cuts", "packs"].map(|it| site.objects(it).pop().unwrap());
     let before = contents(&site);
     for object in [&cut, &pack, &site.store.object(8, ".log")] {
-        let (intact, name) = (
-            fs::read(object).unwrap(),
-            object.file_name().unwrap().to_str().unwrap(),
-        );
+        let intact = fs::read(object).unwrap();
+        let name = object.file_name().unwrap().to_str().unwrap();
         let mut changed = intact.clone();
         changed[70] ^= 1;
         for content in [&changed[..], &intact[..20], &[]] {
@@ -254,7 +253,8 @@ fn a_deleted_topic_leaves_the_store_and_then_the_cluster_rests() {
 fn the_cuts_of_a_copy_of_the_disks_are_not_continued_by_its_original() {
     skip_unless_barnabas!();
     let site = Site::new();
-    let (mut original, mut copy) = (site.prepare(&[]), site.prepare(&[]));
+    let mut original = site.prepare(&[]);
+    let mut copy = site.prepare(&[]);
     original.start().create_topic("orders", 1);
     original.wait_for_cut();
     original.broker.stop();
