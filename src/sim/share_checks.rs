@@ -4,8 +4,12 @@ use std::collections::BTreeSet;
 use std::rc::Rc;
 use std::time::Duration;
 
-use kafka_protocol::messages::ListOffsetsRequest;
+use kafka_protocol::messages::describe_share_group_offsets_request::DescribeShareGroupOffsetsRequestGroup;
 use kafka_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
+use kafka_protocol::messages::write_share_group_state_request::{PartitionData, WriteStateData};
+use kafka_protocol::messages::{
+    DescribeShareGroupOffsetsRequest, ListOffsetsRequest, WriteShareGroupStateRequest,
+};
 
 use super::checks::{Assignments, settled_assignments};
 use super::client::{Client, text};
@@ -19,12 +23,6 @@ use barnabas_metadata::image::configs::{Resource, ResourceType};
 use barnabas_metadata::names::{GROUP_METADATA_TOPIC, SHARE_GROUP_STATE_TOPIC};
 use barnabas_os::sim;
 use barnabas_protocol::error::ErrorCode;
-use barnabas_protocol::newer::share_offsets::{
-    DescribeShareGroupOffsetsRequest, DescribeShareGroupOffsetsRequestGroup,
-};
-use barnabas_protocol::newer::share_state::{
-    WritePartitionData, WriteShareGroupStateRequest, WriteStateData,
-};
 use barnabas_protocol::records::batch::Batch;
 use barnabas_protocol::records::record::Records;
 
@@ -118,19 +116,17 @@ pub(super) async fn check_share_group(mut client: Client) {
 /// Writes as the first leader of a partition, which the crash of all brokers has replaced at the
 /// latest. Members rarely notice such a write, since it stores what one of them has acknowledged.
 async fn check_fencing(client: &mut Client, (topic, partition): Queue) -> Option<()> {
-    let write = WritePartitionData {
-        partition,
-        leader_epoch: 0,
-        state_epoch: i32::MAX,
-        ..WritePartitionData::default()
-    };
-    let request = WriteShareGroupStateRequest {
-        group_id: SHARE_GROUP.to_owned(),
-        topics: vec![WriteStateData {
-            topic_id: client.world.image().topics.topic_id(topic)?,
-            partitions: vec![write],
-        }],
-    };
+    let write = PartitionData::default()
+        .with_partition(partition)
+        .with_leader_epoch(0)
+        .with_state_epoch(i32::MAX);
+    let request = WriteShareGroupStateRequest::default()
+        .with_group_id(text(SHARE_GROUP))
+        .with_topics(vec![
+            WriteStateData::default()
+                .with_topic_id(client.world.image().topics.topic_id(topic)?.into())
+                .with_partitions(vec![write]),
+        ]);
     for broker in client.world.cluster.brokers() {
         let code = client.call(broker, &request).await?.results[0].partitions[0].error_code;
         assert!(
@@ -187,18 +183,18 @@ fn log_of_leader(world: &World, assignments: &Assignments, (topic, index): Queue
 /// Succeeds if no partition has a lag, and each start offset has passed the end of its log.
 async fn has_finished(client: &mut Client, logs: &[StoredLog]) -> Option<()> {
     let coordinator = consumer::find_coordinator(client).await?;
-    let group = DescribeShareGroupOffsetsRequestGroup {
-        group_id: SHARE_GROUP.to_owned(),
-        topics: None,
-    };
-    let request = DescribeShareGroupOffsetsRequest {
-        groups: vec![group],
-    };
+    let group = DescribeShareGroupOffsetsRequestGroup::default()
+        .with_group_id(text(SHARE_GROUP))
+        .with_topics(None);
+    let request = DescribeShareGroupOffsetsRequest::default().with_groups(vec![group]);
     let response = client.call(coordinator, &request).await?;
     debug!(?response, "the offsets of the share group");
     for ((name, index), log) in QUEUES.into_iter().zip(logs) {
         let mut topics = response.groups[0].topics.iter();
-        let mut partitions = topics.find(|it| it.topic_name == name)?.partitions.iter();
+        let mut partitions = topics
+            .find(|it| it.topic_name.as_str() == name)?
+            .partitions
+            .iter();
         let partition = partitions.find(|it| it.partition_index == index)?;
         let (last, _) = log.last_key_value().unwrap();
         (partition.start_offset > *last && partition.lag == 0).then_some(())?;

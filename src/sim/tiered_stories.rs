@@ -16,6 +16,7 @@ use super::tiered_topic::{TieredTopic, poll};
 use super::topics::TOPIC;
 use super::world::{World, complete_within};
 use super::{admin, seeds, stored};
+use barnabas_client::UpToKafka41;
 use barnabas_os::clock;
 use barnabas_os::sim::process::Process;
 
@@ -119,6 +120,7 @@ fn a_search_by_time_goes_on_behind_records_that_are_deleted_meanwhile() {
             .with_replica_id((-1).into())
             .with_timeout_ms(SERVER_TIMEOUT_MS)
             .with_topics(vec![topic]);
+        let request = UpToKafka41(request);
         let mut reader = Client::new(&world);
         let mut deleter = Client::new(&world);
         world.store.content().health = Health::Hanging;

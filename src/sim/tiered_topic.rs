@@ -14,7 +14,7 @@ use super::placed_topic::PlacedTopic;
 use super::tiered_history::TieredHistory;
 use super::world::{PROGRESS_TIMEOUT, World, complete_within};
 use super::{admin, producer, stored};
-use barnabas_client::EARLIEST;
+use barnabas_client::{EARLIEST, UpToKafka41};
 use barnabas_metadata::image::topics::Partition;
 use barnabas_metadata::names::REMOTE_LOG_METADATA_TOPIC;
 use barnabas_os::{clock, sim};
@@ -150,6 +150,7 @@ impl TieredTopic {
         let request = ListOffsetsRequest::default()
             .with_replica_id((-1).into())
             .with_topics(vec![topic]);
+        let request = UpToKafka41(request);
         let response = client.call(state.leader.0, &request).await?;
         let found = Some(&response.topics[0].partitions[0]).filter(|it| it.error_code == 0)?;
         let deleted_end = deleted.last().copied().unwrap_or(0);

@@ -14,7 +14,7 @@ use kafka_protocol::protocol::StrBytes;
 use super::leaders::{ImageSource, LeaderConnections};
 use barnabas_base::logging::warn;
 use barnabas_base::{FastMap, NodeId, TopicPartition};
-use barnabas_client::{ConnectionPool, EARLIEST, LATEST, NodeConnector};
+use barnabas_client::{ConnectionPool, EARLIEST, LATEST, NodeConnector, UpToKafka41};
 use barnabas_os::clock;
 use barnabas_protocol::error::ErrorCode;
 use barnabas_protocol::tags::{self, RECORD_TIMESTAMPS};
@@ -180,6 +180,7 @@ impl LagLookup {
         timestamp: i64,
     ) -> Vec<(TopicPartition, ListOffsetsPartitionResponse)> {
         let request = list_offsets_request(questions, timestamp);
+        let request = UpToKafka41(request);
         let response = within_timeout(Box::pin(self.leaders.call(leader, &request))).await;
         let mut results = Vec::new();
         for topic in response.flatten().unwrap_or_default().topics {

@@ -25,7 +25,6 @@ use barnabas_client::names::topic_name;
 use barnabas_log::leader_epochs::LeaderEpochs;
 use barnabas_log::remote_part::History;
 use barnabas_os::clock;
-use barnabas_protocol::newer;
 use barnabas_replica::partition::Partition;
 
 const EARLIEST_LOCAL: i64 = -4;
@@ -233,11 +232,10 @@ impl TieredStorage {
         let request = ListOffsetsRequest::default()
             .with_replica_id(self.links.node.0.into())
             .with_topics(vec![topic]);
-        let request = newer::list_offsets::ListOffsetsRequest(request);
         let response = self.leaders.call(leader.id, &request).await;
         let mut results = response
             .into_iter()
-            .flat_map(|it| it.0.topics)
+            .flat_map(|it| it.topics)
             .flat_map(|it| it.partitions);
         let result = results.find(|it| it.error_code == 0);
         Ok(result.ok_or_else(|| self.refused_by(leader))?.offset)

@@ -9,7 +9,7 @@ use kafka_protocol::messages::{BrokerId, DescribeLogDirsRequest, MetadataRequest
 use barnabas_authentication::sasl::java;
 use barnabas_authentication::sasl::login::Login;
 use barnabas_authentication::tls::{self, TlsError, failure};
-use barnabas_client::{ClientError, Connection, Security, api_versions_request};
+use barnabas_client::{ClientError, Connection, Security, UpToKafka41, api_versions_request};
 use barnabas_config::listeners::SecurityProtocol;
 use barnabas_config::{BrokerConfig, Endpoint};
 use barnabas_http::{Answer, FREE_BYTES_MIN, Question};
@@ -110,6 +110,7 @@ async fn check(
 async fn check_quorum(node: &mut Connection) -> Result<Option<Unchecked>, Unhealthy> {
     let request =
         api_versions_request().with_unknown_tagged_field(tags::HAS_QUORUM, Default::default());
+    let request = UpToKafka41(request);
     let fields = node.call(&request).await?.unknown_tagged_fields;
     match fields.get(&tags::HAS_QUORUM).map(|it| &it[..]) {
         Some([1]) => Ok(None),
@@ -132,6 +133,7 @@ async fn check_broker(
     }
 
     let request = DescribeLogDirsRequest::default().with_topics(Some(Vec::new()));
+    let request = UpToKafka41(request);
     let response = broker.call(&request).await?;
     if response.error_code == ErrorCode::ClusterAuthorizationFailed.code() {
         return Ok(Some(Unchecked::Denied));

@@ -1,12 +1,13 @@
 //! Describes the nodes of a cluster, and removes their registrations.
 
-use kafka_protocol::messages::{BrokerId, DescribeClusterRequest, UnregisterBrokerRequest};
+use kafka_protocol::messages::{
+    BrokerId, DescribeClusterRequest, UnregisterBrokerRequest, UnregisterControllerRequest,
+};
 
 use super::client::Admin;
 use super::outcome::check;
 use super::transport::{Node, Transport};
 use barnabas_client::{ClientError, Target};
-use barnabas_protocol::newer::unregister_controller::UnregisterControllerRequest;
 
 #[derive(Clone, Debug)]
 pub struct ClusterDescription {
@@ -44,7 +45,7 @@ impl<T: Transport> Admin<T> {
     }
 
     pub async fn unregister_controller(&mut self, id: i32) -> Result<(), ClientError> {
-        let request = UnregisterControllerRequest { controller_id: id };
+        let request = UnregisterControllerRequest::default().with_controller_id(id);
         let called = self.call(Target::Controller, &request, |it| it.error_code);
         let response = called.await?;
         check(response.error_code, response.error_message.as_deref())

@@ -10,7 +10,7 @@ use super::client::{Admin, Mode};
 use super::outcome::{Outcome, check, in_order, outcome};
 use super::transport::Transport;
 use barnabas_client::names::string;
-use barnabas_client::{ClientError, Target, api_versions_request};
+use barnabas_client::{ClientError, Target, UpToKafka41, api_versions_request};
 use barnabas_protocol::tags;
 
 /// What a node reports in ApiVersions.
@@ -52,7 +52,7 @@ impl<T: Transport> Admin<T> {
         node: Target,
         request: ApiVersionsRequest,
     ) -> Result<Versions, ClientError> {
-        let response = self.ask(node, &request).await?;
+        let response = self.ask(node, &UpToKafka41(request)).await?;
         check(response.error_code, None)?;
         let apis = response.api_keys.iter();
         let apis = apis.map(|it| (it.api_key, it.min_version..=it.max_version));

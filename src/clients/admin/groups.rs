@@ -14,7 +14,7 @@ use super::outcome::{Outcome, check, first_error, only, outcome, refused, separa
 use super::partitions::{Partition, sorted};
 use super::transport::Transport;
 use barnabas_client::names::string;
-use barnabas_client::{Callable, ClientError, Target};
+use barnabas_client::{Callable, ClientError, Target, UpToKafka41};
 use barnabas_protocol::error::ErrorCode;
 use barnabas_protocol::subscription::{Assignment, PROTOCOL_TYPE};
 
@@ -154,6 +154,7 @@ impl<T: Transport> Admin<T> {
     /// Deletes a group of any type that has no members.
     pub async fn delete_group(&mut self, id: &str) -> Result<(), ClientError> {
         let request = DeleteGroupsRequest::default().with_groups_names(vec![group_id(id)]);
+        let request = UpToKafka41(request);
         let called = self.call_group(id, &request, |it| {
             first_error(it.results.iter().map(|it| it.error_code))
         });

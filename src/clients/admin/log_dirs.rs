@@ -14,7 +14,7 @@ use super::outcome::{Results, check, complete, outcome, refused};
 use super::partitions::{Partition, indexes_by_topic};
 use super::transport::Transport;
 use barnabas_client::names::string;
-use barnabas_client::{ClientError, Target};
+use barnabas_client::{ClientError, Target, UpToKafka41};
 use barnabas_protocol::error::ErrorCode;
 
 #[derive(Clone, Debug, Default)]
@@ -47,6 +47,7 @@ impl<T: Transport> Admin<T> {
         partitions: Option<&[Partition]>,
     ) -> Result<Vec<LogDir>, ClientError> {
         let request = DescribeLogDirsRequest::default().with_topics(partitions.map(describable));
+        let request = UpToKafka41(request);
         let response = self.ask(broker, &request).await?;
         check(response.error_code, None)?;
         if response.results.is_empty() {

@@ -13,7 +13,7 @@ use super::retry::is_outage;
 use super::transport::Transport;
 use barnabas_base::Uuid;
 use barnabas_client::names::{string, topic_name};
-use barnabas_client::{ClientError, Target};
+use barnabas_client::{ClientError, Target, UpToKafka41};
 use barnabas_config::listeners::Endpoint;
 use barnabas_metadata::names::CLUSTER_METADATA_TOPIC;
 use barnabas_protocol::error::{ErrorCode, Refusal};
@@ -85,6 +85,7 @@ impl<T: Transport> Admin<T> {
             .with_voter_id(id)
             .with_voter_directory_id(directory.into())
             .with_listeners(listeners.collect());
+        let request = UpToKafka41(request);
         let was_voter = self.is_voter(id, directory).await?;
         let called = self.call(Target::Controller, &request, |it| it.error_code);
         let response = called.await?;

@@ -14,7 +14,7 @@ use kafka_protocol::messages::offset_for_leader_epoch_request::{
 use kafka_protocol::messages::produce_request::{PartitionProduceData, TopicProduceData};
 use kafka_protocol::messages::{
     BrokerId, DeleteRecordsRequest, DeleteRecordsResponse, FetchRequest, ListOffsetsRequest,
-    OffsetForLeaderEpochRequest, OffsetForLeaderEpochResponse, ProduceRequest,
+    ListOffsetsResponse, OffsetForLeaderEpochRequest, OffsetForLeaderEpochResponse, ProduceRequest,
 };
 
 use super::client::Admin;
@@ -26,7 +26,6 @@ use barnabas_client::consumer::IsolationLevel;
 use barnabas_client::consumer::search::Fetched;
 use barnabas_client::names::topic_name;
 use barnabas_client::{ClientError, Target};
-use barnabas_protocol::newer::list_offsets as newer;
 
 /// The id that clients send in place of a replica's.
 const NO_REPLICA: BrokerId = BrokerId(-1);
@@ -196,7 +195,7 @@ fn offsets_request(
     partitions: &[Partition],
     timestamp: i64,
     timeout_ms: i32,
-) -> newer::ListOffsetsRequest {
+) -> ListOffsetsRequest {
     let entries = partitions.iter().map(|it| {
         let entry = ListOffsetsPartition::default().with_partition_index(it.1);
         (it, entry.with_timestamp(timestamp))
@@ -206,15 +205,15 @@ fn offsets_request(
             .with_name(name)
             .with_partitions(partitions)
     });
-    let request = ListOffsetsRequest::default()
+    ListOffsetsRequest::default()
         .with_replica_id(NO_REPLICA)
-        .with_topics(topics.collect());
-    newer::ListOffsetsRequest(request.with_timeout_ms(timeout_ms))
+        .with_topics(topics.collect())
+        .with_timeout_ms(timeout_ms)
 }
 
-fn offsets(response: newer::ListOffsetsResponse) -> Results<i64> {
+fn offsets(response: ListOffsetsResponse) -> Results<i64> {
     let mut results = Results::new();
-    for topic in response.0.topics {
+    for topic in response.topics {
         for it in topic.partitions {
             let offset = outcome(it.error_code, None).map(|()| it.offset);
             results.insert((topic.name.to_string(), it.partition_index), offset);

@@ -6,7 +6,11 @@ use kafka_protocol::messages::alter_share_group_offsets_request::{
     AlterShareGroupOffsetsRequestPartition, AlterShareGroupOffsetsRequestTopic,
 };
 use kafka_protocol::messages::delete_share_group_offsets_request::DeleteShareGroupOffsetsRequestTopic;
-use kafka_protocol::messages::{AlterShareGroupOffsetsRequest, DeleteShareGroupOffsetsRequest};
+use kafka_protocol::messages::describe_share_group_offsets_request::DescribeShareGroupOffsetsRequestGroup;
+use kafka_protocol::messages::describe_share_group_offsets_response::DescribeShareGroupOffsetsResponseGroup;
+use kafka_protocol::messages::{
+    AlterShareGroupOffsetsRequest, DeleteShareGroupOffsetsRequest, DescribeShareGroupOffsetsRequest,
+};
 
 use super::client::Admin;
 use super::groups::group_id;
@@ -17,10 +21,6 @@ use super::partitions::{Partition, by_topic};
 use super::transport::Transport;
 use barnabas_client::names::topic_name;
 use barnabas_client::{ClientError, Target};
-use barnabas_protocol::newer::share_offsets::{
-    DescribeShareGroupOffsetsRequest, DescribeShareGroupOffsetsRequestGroup,
-    DescribeShareGroupOffsetsResponseGroup,
-};
 
 /// How far a share group has come in a partition. All is `None` before the first fetch, and while
 /// the share coordinator is absent.
@@ -115,13 +115,12 @@ impl<T: Transport> Admin<T> {
 }
 
 fn describe_request(ids: &[&str]) -> DescribeShareGroupOffsetsRequest {
-    let groups = ids.iter().map(|id| DescribeShareGroupOffsetsRequestGroup {
-        group_id: (*id).to_owned(),
-        topics: None,
+    let groups = ids.iter().map(|id| {
+        DescribeShareGroupOffsetsRequestGroup::default()
+            .with_group_id(group_id(id))
+            .with_topics(None)
     });
-    DescribeShareGroupOffsetsRequest {
-        groups: groups.collect(),
-    }
+    DescribeShareGroupOffsetsRequest::default().with_groups(groups.collect())
 }
 
 fn described(group: &DescribeShareGroupOffsetsResponseGroup) -> Outcome<Results<ShareOffset>> {
@@ -136,7 +135,7 @@ fn described(group: &DescribeShareGroupOffsetsResponseGroup) -> Outcome<Results<
                 lag: start.map(|_| it.lag).filter(|lag| *lag >= 0),
             };
             let result = outcome(it.error_code, it.error_message.as_deref()).map(|()| offset);
-            results.insert((topic.topic_name.clone(), it.partition_index), result);
+            results.insert((topic.topic_name.to_string(), it.partition_index), result);
         }
     }
     Ok(results)

@@ -17,8 +17,8 @@ use super::outcome::{Outcome, Results, check, first_error, only, outcome, refuse
 use super::partitions::{Partition, indexes_by_topic, sorted};
 use super::retry::Role;
 use super::transport::Transport;
-use barnabas_client::ClientError;
 use barnabas_client::names::{string, topic_name};
+use barnabas_client::{ClientError, UpToKafka41};
 use barnabas_protocol::error::ErrorCode;
 
 /// Selects transactions. The default selects all.
@@ -172,7 +172,8 @@ impl<T: Transport> Admin<T> {
         let partitions = std::slice::from_ref(&marker.partition);
         let results =
             |response| Results::from([(marker.partition.clone(), marker.outcome(&response))]);
-        let called = self.call_leaders(partitions, None, |_| marker.request(), results);
+        let called =
+            self.call_leaders(partitions, None, |_| UpToKafka41(marker.request()), results);
         let results = called.await?.into_values();
         results.collect::<Outcome>().map_err(refused)
     }

@@ -21,6 +21,7 @@ use super::call::{AnyCall, Call, Callable};
 use super::error::{ClientError, SecurityMismatch};
 use super::relay::RelayedStream;
 use super::security::{Renewal, Security};
+use super::versions::UpToKafka41;
 use barnabas_authentication::sasl::login::{Login, LoginError};
 use barnabas_base::Uuid;
 use barnabas_os::{clock, net};
@@ -269,7 +270,7 @@ impl Connection {
         };
         let request =
             api_versions_request().with_unknown_tagged_field(tags::PROCESS_CHECK, check.encode());
-        let version = self.version_of::<ApiVersionsRequest>();
+        let version = self.version_of::<UpToKafka41<ApiVersionsRequest>>();
         let response =
             self.call_in_version(&request, version.unwrap_or(VERSIONS_OF_API_VERSIONS[0]));
         let fields = response.await?.unknown_tagged_fields;

@@ -5,6 +5,7 @@
 //! - `security`: its TLS and SASL.
 //! - `relay`: a connection without a socket.
 //! - `call`: a request of any API with its response.
+//! - `versions`: limits the version of a request.
 //! - `names`: names in requests.
 //! - `offsets`: offsets in requests.
 //! - `encoding`: requests and responses as bytes.
@@ -29,6 +30,7 @@ mod pool;
 pub mod producer;
 mod relay;
 mod security;
+mod versions;
 
 pub use call::Callable;
 pub use cluster::{Cluster, ClusterOptions, EndpointType, Retries, Target};
@@ -40,3 +42,4 @@ pub use offsets::{EARLIEST, LATEST, NextOffset};
 pub use pool::ConnectionPool;
 pub use relay::Relay;
 pub use security::Security;
+pub use versions::UpToKafka41;

@@ -1,8 +1,9 @@
 //! The global allocator: mimalloc for ordinary blocks, mmap(2) for very large ones.
 //!
 //! The decoder allocates an array by the length that a response states, before it notices missing
-//! elements. Such a length may exceed the memory of the machine, and most allocators then abort the
-//! process. mmap(2) with MAP_NORESERVE only reserves addresses.
+//! elements. It accepts one element for each byte that is left, which may still exceed the memory of
+//! the machine, and most allocators then abort the process. mmap(2) with MAP_NORESERVE only reserves
+//! addresses.
 //!
 //! mimalloc is built without transparent huge pages, which would cost a new node 10 MiB of memory.
 #![expect(unsafe_code, reason = "implementing GlobalAlloc is unsafe")]

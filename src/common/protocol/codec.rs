@@ -12,8 +12,6 @@ use std::ops::Deref;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use kafka_protocol::messages::{GroupId, TopicName};
-use kafka_protocol::protocol::StrBytes;
 
 use super::inspect::{Content, Inspect};
 use super::text;
@@ -401,32 +399,6 @@ macro_rules! text_fields {
 text_fields! {
     String;
     Arc<str>;
-}
-
-/// Names of the `kafka_protocol` crate, for requests whose responses or handlers use its types.
-macro_rules! name_fields {
-    ($($ty:ty;)*) => {$(
-        impl Field for $ty {
-            fn read(reader: &mut Reader<'_>) -> Result<Self, Malformed> {
-                String::read(reader).map(|name| Self(StrBytes::from_string(name)))
-            }
-
-            fn write(&self, writer: &mut Writer<'_>) {
-                writer.text(Some(self.as_str()));
-            }
-        }
-
-        impl Inspect for $ty {
-            fn content(&self, _: i16) -> Content<'_> {
-                Content::Text(self.as_str())
-            }
-        }
-    )*};
-}
-
-name_fields! {
-    GroupId;
-    TopicName;
 }
 
 impl Field for Option<Bytes> {

@@ -18,7 +18,7 @@
 //! - `alter_partition`: the AlterPartition requests that leaders send.
 //! - `records`: record batches and their records.
 //! - `codec`: encodes and decodes the messages that the `kafka_protocol` crate does not have.
-//! - `newer`: requests and responses of which that crate lacks the newest versions.
+//! - `newer`: the requests and responses for which the types of that crate do not suffice.
 //! - `inspect`: the fields of messages, for printing.
 //! - `error`: error codes and refusals.
 //! - `subscription`: subscriptions and assignments of consumer groups.

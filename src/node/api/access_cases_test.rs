@@ -20,18 +20,26 @@ use kafka_protocol::messages::delete_share_group_offsets_request::DeleteShareGro
 use kafka_protocol::messages::delete_topics_request::DeleteTopicState;
 use kafka_protocol::messages::describe_configs_request::DescribeConfigsResource;
 use kafka_protocol::messages::describe_producers_request::TopicRequest as ProducersOfTopic;
+use kafka_protocol::messages::describe_share_group_offsets_request::{
+    DescribeShareGroupOffsetsRequestGroup, DescribeShareGroupOffsetsRequestTopic,
+};
 use kafka_protocol::messages::describe_topic_partitions_request::TopicRequest as DescribedTopic;
 use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic, ReplicaState};
 use kafka_protocol::messages::incremental_alter_configs_request::AlterConfigsResource as ChangedResource;
 use kafka_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
 use kafka_protocol::messages::metadata_request::MetadataRequestTopic;
+use kafka_protocol::messages::offset_commit_request::OffsetCommitRequestTopic;
 use kafka_protocol::messages::offset_delete_request::{
     OffsetDeleteRequestPartition, OffsetDeleteRequestTopic,
+};
+use kafka_protocol::messages::offset_fetch_request::{
+    OffsetFetchRequestGroup, OffsetFetchRequestTopics,
 };
 use kafka_protocol::messages::offset_for_leader_epoch_request::{
     OffsetForLeaderPartition, OffsetForLeaderTopic,
 };
 use kafka_protocol::messages::produce_request::{PartitionProduceData, TopicProduceData};
+use kafka_protocol::messages::txn_offset_commit_request::TxnOffsetCommitRequestTopic;
 use kafka_protocol::messages::*;
 use kafka_protocol::protocol::{Decodable, HeaderVersion, Request, StrBytes};
 
@@ -45,32 +53,17 @@ use barnabas_protocol::error::ErrorCode::{
     self, ClusterAuthorizationFailed, DelegationTokenAuthorizationFailed, GroupAuthorizationFailed,
     TopicAuthorizationFailed, TransactionalIdAuthorizationFailed,
 };
-use barnabas_protocol::newer::add_voter::AddRaftVoterRequest;
 use barnabas_protocol::newer::broker_heartbeat::BrokerHeartbeatRequest;
-use barnabas_protocol::newer::delete_groups::DeleteGroupsRequest;
-use barnabas_protocol::newer::list_offsets::ListOffsetsRequest;
-use barnabas_protocol::newer::log_dirs::DescribeLogDirsRequest;
-use barnabas_protocol::newer::offsets::{
-    OffsetCommitRequest, OffsetCommitRequestTopic, OffsetFetchRequest, OffsetFetchRequestGroup,
-    OffsetFetchRequestTopic, TxnOffsetCommitRequest, TxnOffsetCommitRequestTopic,
-};
 use barnabas_protocol::newer::share_acknowledge::{
     AcknowledgePartition, AcknowledgeTopic, ShareAcknowledgeRequest,
 };
 use barnabas_protocol::newer::share_fetch::ShareFetchRequest;
-use barnabas_protocol::newer::share_offsets::{self, DescribeShareGroupOffsetsRequest};
-use barnabas_protocol::newer::share_state::{
-    ReadShareGroupStateSummaryRequest, WriteShareGroupStateRequest,
-};
 use barnabas_protocol::newer::streams::{Subtopology, Topology};
-use barnabas_protocol::newer::streams_describe::{
-    StreamsGroupDescribeRequest, StreamsGroupTopologyDescriptionUpdateRequest,
-};
+use barnabas_protocol::newer::streams_describe::StreamsGroupDescribeRequest;
 use barnabas_protocol::newer::streams_heartbeat::StreamsGroupHeartbeatRequest;
 use barnabas_protocol::newer::txn_markers::{
     WritableTxnMarker, WritableTxnMarkerTopic, WriteTxnMarkersRequest,
 };
-use barnabas_protocol::newer::unregister_controller::UnregisterControllerRequest;
 use barnabas_protocol::private_apis::{
     BackupMessageRequest, ConsoleMessageRequest, RegistryMessageRequest, RestoreRecordsRequest,
     VoterMessageRequest,
@@ -181,16 +174,13 @@ fn group() -> GroupId {
 }
 
 pub(super) fn offset_commit() -> OffsetCommitRequest {
-    let committed = OffsetCommitRequestTopic {
-        name: topic(),
-        topic_id: id_of_t(),
-        partitions: vec![Default::default()],
-    };
-    OffsetCommitRequest {
-        group_id: "g".into(),
-        topics: vec![committed],
-        ..Default::default()
-    }
+    let committed = OffsetCommitRequestTopic::default()
+        .with_name(topic())
+        .with_topic_id(id_of_t().into())
+        .with_partitions(vec![Default::default()]);
+    OffsetCommitRequest::default()
+        .with_group_id(group())
+        .with_topics(vec![committed])
 }
 
 /// Opens a share session with partition 0 of `t`, and asks for no records.
@@ -242,24 +232,24 @@ pub(super) fn cases() -> impl IntoIterator<Item = Case> {
                 .with_topic_id(id_of_t().0.into())
                 .with_partitions(vec![FetchPartition::default()])]);
             ["READ topic t"] => [TopicAuthorizationFailed];
-        ListOffsetsRequest: ListOffsetsRequest(kafka_protocol::messages::ListOffsetsRequest::default()
+        ListOffsetsRequest: ListOffsetsRequest::default()
             .with_replica_id(BrokerId(-1))
             .with_topics(vec![ListOffsetsTopic::default()
                 .with_name(topic())
-                .with_partitions(vec![ListOffsetsPartition::default()])]));
+                .with_partitions(vec![ListOffsetsPartition::default()])]);
             ["DESCRIBE topic t"] => [TopicAuthorizationFailed];
         MetadataRequest: MetadataRequest::default()
             .with_topics(Some(vec![MetadataRequestTopic::default().with_name(Some(topic()))]));
             ["DESCRIBE topic t"] => [TopicAuthorizationFailed];
         OffsetCommitRequest: offset_commit();
             ["READ group g", "READ topic t"] => [GroupAuthorizationFailed];
-        OffsetFetchRequest: OffsetFetchRequest {
-                groups: vec![OffsetFetchRequestGroup {
-                    group_id: "g".into(),
-                    topics: Some(vec![OffsetFetchRequestTopic {
-                        name: topic(), topic_id: id_of_t(), partition_indexes: vec![0] }]),
-                    ..Default::default() }],
-                ..Default::default() };
+        OffsetFetchRequest: OffsetFetchRequest::default()
+            .with_groups(vec![OffsetFetchRequestGroup::default()
+                .with_group_id(group())
+                .with_topics(Some(vec![OffsetFetchRequestTopics::default()
+                    .with_name(topic())
+                    .with_topic_id(id_of_t().into())
+                    .with_partition_indexes(vec![0])]))]);
             ["DESCRIBE group g", "DESCRIBE topic t"] => [GroupAuthorizationFailed];
         FindCoordinatorRequest: FindCoordinatorRequest::default()
             .with_coordinator_keys(vec![text("g")]);
@@ -343,7 +333,7 @@ pub(super) fn cases() -> impl IntoIterator<Item = Case> {
             ["CREATE_TOKENS user User:bob"] => [DelegationTokenAuthorizationFailed];
         DescribeDelegationTokenRequest: DescribeDelegationTokenRequest::default().with_owners(None);
             ["DESCRIBE delegation token k"] => [] or ["DESCRIBE_TOKENS user User:bob"];
-        DeleteGroupsRequest: DeleteGroupsRequest { groups_names: vec![group()] };
+        DeleteGroupsRequest: DeleteGroupsRequest::default().with_groups_names(vec![group()]);
             ["DELETE group g"] => [GroupAuthorizationFailed];
         ElectLeadersRequest: ElectLeadersRequest::default().with_timeout_ms(1);
             ["ALTER cluster"] => [ClusterAuthorizationFailed];
@@ -450,12 +440,13 @@ pub(super) fn cases() -> impl IntoIterator<Item = Case> {
             ["CLUSTER_ACTION cluster"] => [ClusterAuthorizationFailed];
         ReadShareGroupStateSummaryRequest: ReadSummary::to_message(&[ReadSummary(share_partition())]);
             ["CLUSTER_ACTION cluster"] => [ClusterAuthorizationFailed];
-        TxnOffsetCommitRequest: TxnOffsetCommitRequest {
-                transactional_id: "x".into(),
-                group_id: "g".into(),
-                topics: vec![TxnOffsetCommitRequestTopic {
-                    name: topic(), topic_id: id_of_t(), partitions: vec![Default::default()] }],
-                ..Default::default() };
+        TxnOffsetCommitRequest: TxnOffsetCommitRequest::default()
+            .with_transactional_id(text("x").into())
+            .with_group_id(group())
+            .with_topics(vec![TxnOffsetCommitRequestTopic::default()
+                .with_name(topic())
+                .with_topic_id(id_of_t().into())
+                .with_partitions(vec![Default::default()])]);
             ["WRITE transactional id x", "READ group g", "READ topic t"] => [TransactionalIdAuthorizationFailed];
         DescribeTransactionsRequest: DescribeTransactionsRequest::default()
             .with_transactional_ids(vec![text("x").into()]);
@@ -490,20 +481,15 @@ pub(super) fn cases() -> impl IntoIterator<Item = Case> {
                 ..Default::default()
             };
             ["DESCRIBE group g"] => [GroupAuthorizationFailed];
-        StreamsGroupTopologyDescriptionUpdateRequest: StreamsGroupTopologyDescriptionUpdateRequest {
-                group_id: "g".into(),
-                ..Default::default()
-            };
+        StreamsGroupTopologyDescriptionUpdateRequest: StreamsGroupTopologyDescriptionUpdateRequest::default()
+            .with_group_id(group());
             ["READ group g"] => [GroupAuthorizationFailed];
-        DescribeShareGroupOffsetsRequest: DescribeShareGroupOffsetsRequest {
-                groups: vec![share_offsets::DescribeShareGroupOffsetsRequestGroup {
-                    group_id: "g".into(),
-                    topics: Some(vec![share_offsets::DescribeShareGroupOffsetsRequestTopic {
-                        topic_name: "t".into(),
-                        partitions: vec![0],
-                    }]),
-                }],
-            };
+        DescribeShareGroupOffsetsRequest: DescribeShareGroupOffsetsRequest::default()
+            .with_groups(vec![DescribeShareGroupOffsetsRequestGroup::default()
+                .with_group_id(group())
+                .with_topics(Some(vec![DescribeShareGroupOffsetsRequestTopic::default()
+                    .with_topic_name(topic())
+                    .with_partitions(vec![0])]))]);
             ["DESCRIBE group g", "DESCRIBE topic t"] => [GroupAuthorizationFailed];
         AlterShareGroupOffsetsRequest: alter_share_offsets();
             ["READ group s", "READ topic t"] => [GroupAuthorizationFailed];

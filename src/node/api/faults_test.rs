@@ -283,19 +283,17 @@ async fn an_error_hits_one_topic_group_or_transaction_of_a_request() {
 #[tokio::test]
 #[rustfmt::skip]
 async fn an_error_hits_one_partition_of_a_topic_that_is_named_by_its_id() {
-    use barnabas_protocol::newer::offsets::{
-        OffsetCommitRequest, OffsetCommitRequestPartition, OffsetCommitRequestTopic, OffsetFetchRequest,
-        OffsetFetchRequestGroup, OffsetFetchRequestTopic, TxnOffsetCommitRequest,
-        TxnOffsetCommitRequestPartition, TxnOffsetCommitRequestTopic,
-    };
+    use offset_commit_request::*;
+    use offset_fetch_request::*;
+    use txn_offset_commit_request::*;
     let story = Story::new().await;
-    let ids = [id_of_t(), barnabas_coordinator::testkit::topic_id(2)];
+    let ids = [id_of_t().into(), barnabas_coordinator::testkit::topic_id(2).into()];
     let topics = ids.map(|id| new!(OffsetCommitRequestTopic { topic_id: id, partitions: two!(OffsetCommitRequestPartition { partition_index }) }));
-    story.fails_one(PARTITION, 10, &new!(OffsetCommitRequest { group_id: "g".into(), topics: topics.into() })).await;
+    story.fails_one(PARTITION, 10, &new!(OffsetCommitRequest { group_id: text("g").into(), topics: topics.into() })).await;
     let topics = ids.map(|id| new!(TxnOffsetCommitRequestTopic { topic_id: id, partitions: two!(TxnOffsetCommitRequestPartition { partition_index }) }));
     story.fails_one(PARTITION, 6, &new!(TxnOffsetCommitRequest { topics: topics.into() })).await;
-    let topics = ids.map(|id| new!(OffsetFetchRequestTopic { topic_id: id, partition_indexes: vec![0, 1] }));
-    let group = new!(OffsetFetchRequestGroup { group_id: "g".into(), topics: Some(topics.into()) });
+    let topics = ids.map(|id| new!(OffsetFetchRequestTopics { topic_id: id, partition_indexes: vec![0, 1] }));
+    let group = new!(OffsetFetchRequestGroup { group_id: text("g").into(), topics: Some(topics.into()) });
     story.fails_one(PARTITION, 10, &new!(OffsetFetchRequest { groups: vec![group] })).await;
 }
 

@@ -1,29 +1,18 @@
 //! Where each response has its error codes, so that metrics can count them and the console can
 //! explain them.
 
-// The imports by name replace the responses of which the crate lacks a version.
+// The imports by name replace the responses that `barnabas_protocol` declares itself.
 use kafka_protocol::messages::*;
 use kafka_protocol::protocol::StrBytes;
 
 use barnabas_base::TopicId;
 use barnabas_protocol::error::ErrorCode;
 use barnabas_protocol::fetch::FetchResponseFrame;
-use barnabas_protocol::newer::add_voter::AddRaftVoterResponse;
-use barnabas_protocol::newer::api_versions::ApiVersionsResponse;
 use barnabas_protocol::newer::broker_heartbeat::BrokerHeartbeatResponse;
-use barnabas_protocol::newer::delete_groups::DeleteGroupsResponse;
-use barnabas_protocol::newer::list_offsets::ListOffsetsResponse;
-use barnabas_protocol::newer::log_dirs::DescribeLogDirsResponse;
-use barnabas_protocol::newer::offsets::TxnOffsetCommitResponse;
 use barnabas_protocol::newer::share_acknowledge::ShareAcknowledgeResponse;
 use barnabas_protocol::newer::share_fetch::ShareFetchResponse;
-use barnabas_protocol::newer::share_offsets::DescribeShareGroupOffsetsResponse;
-use barnabas_protocol::newer::streams_describe::{
-    StreamsGroupDescribeResponse, StreamsGroupTopologyDescriptionUpdateResponse,
-};
+use barnabas_protocol::newer::streams_describe::StreamsGroupDescribeResponse;
 use barnabas_protocol::newer::streams_heartbeat::StreamsGroupHeartbeatResponse;
-use barnabas_protocol::newer::txn_markers::WriteTxnMarkersResponse;
-use barnabas_protocol::newer::unregister_controller::UnregisterControllerResponse;
 use barnabas_protocol::private_apis::PrivateResponse;
 use barnabas_protocol::produce::ProduceResponseFrame;
 use barnabas_protocol::share_fetch_frame::ShareFetchFrame;

@@ -3,26 +3,31 @@
 use std::sync::Arc;
 
 use kafka_protocol::messages::{
-    AddOffsetsToTxnRequest, AddPartitionsToTxnRequest, AllocateProducerIdsRequest,
-    AlterClientQuotasRequest, AlterConfigsRequest, AlterPartitionReassignmentsRequest,
-    AlterPartitionRequest, AlterReplicaLogDirsRequest, AlterShareGroupOffsetsRequest,
-    AlterUserScramCredentialsRequest, AssignReplicasToDirsRequest, BrokerRegistrationRequest,
+    AddOffsetsToTxnRequest, AddPartitionsToTxnRequest, AddRaftVoterRequest,
+    AllocateProducerIdsRequest, AlterClientQuotasRequest, AlterConfigsRequest,
+    AlterPartitionReassignmentsRequest, AlterPartitionRequest, AlterReplicaLogDirsRequest,
+    AlterShareGroupOffsetsRequest, AlterUserScramCredentialsRequest, ApiVersionsRequest,
+    ApiVersionsResponse, AssignReplicasToDirsRequest, BrokerRegistrationRequest,
     ConsumerGroupDescribeRequest, ConsumerGroupHeartbeatRequest, ControllerRegistrationRequest,
     CreateAclsRequest, CreateDelegationTokenRequest, CreatePartitionsRequest, CreateTopicsRequest,
-    DeleteAclsRequest, DeleteRecordsRequest, DeleteShareGroupOffsetsRequest, DeleteTopicsRequest,
-    DescribeAclsRequest, DescribeClientQuotasRequest, DescribeClusterRequest,
+    DeleteAclsRequest, DeleteGroupsRequest, DeleteRecordsRequest, DeleteShareGroupOffsetsRequest,
+    DeleteTopicsRequest, DescribeAclsRequest, DescribeClientQuotasRequest, DescribeClusterRequest,
     DescribeConfigsRequest, DescribeDelegationTokenRequest, DescribeGroupsRequest,
-    DescribeProducersRequest, DescribeQuorumRequest, DescribeTopicPartitionsRequest,
-    DescribeTransactionsRequest, DescribeUserScramCredentialsRequest, ElectLeadersRequest,
-    EndTxnRequest, EnvelopeRequest, EnvelopeResponse, ExpireDelegationTokenRequest, FetchRequest,
-    FetchSnapshotRequest, FindCoordinatorRequest, GetTelemetrySubscriptionsRequest,
-    HeartbeatRequest, IncrementalAlterConfigsRequest, InitProducerIdRequest, JoinGroupRequest,
-    LeaveGroupRequest, ListConfigResourcesRequest, ListGroupsRequest,
+    DescribeLogDirsRequest, DescribeProducersRequest, DescribeQuorumRequest,
+    DescribeShareGroupOffsetsRequest, DescribeTopicPartitionsRequest, DescribeTransactionsRequest,
+    DescribeUserScramCredentialsRequest, ElectLeadersRequest, EndTxnRequest, EnvelopeRequest,
+    EnvelopeResponse, ExpireDelegationTokenRequest, FetchRequest, FetchSnapshotRequest,
+    FindCoordinatorRequest, GetTelemetrySubscriptionsRequest, HeartbeatRequest,
+    IncrementalAlterConfigsRequest, InitProducerIdRequest, JoinGroupRequest, LeaveGroupRequest,
+    ListConfigResourcesRequest, ListGroupsRequest, ListOffsetsRequest,
     ListPartitionReassignmentsRequest, ListTransactionsRequest, MetadataRequest,
-    OffsetDeleteRequest, OffsetForLeaderEpochRequest, ProduceRequest, PushTelemetryRequest,
+    OffsetCommitRequest, OffsetDeleteRequest, OffsetFetchRequest, OffsetForLeaderEpochRequest,
+    ProduceRequest, PushTelemetryRequest, ReadShareGroupStateSummaryRequest,
     RemoveRaftVoterRequest, RenewDelegationTokenRequest, SaslAuthenticateRequest,
-    SaslHandshakeRequest, ShareGroupDescribeRequest, ShareGroupHeartbeatRequest, SyncGroupRequest,
-    UnregisterBrokerRequest, UpdateFeaturesRequest,
+    SaslHandshakeRequest, ShareGroupDescribeRequest, ShareGroupHeartbeatRequest,
+    StreamsGroupTopologyDescriptionUpdateRequest, SyncGroupRequest, TxnOffsetCommitRequest,
+    UnregisterBrokerRequest, UnregisterControllerRequest, UpdateFeaturesRequest,
+    WriteShareGroupStateRequest,
 };
 use kafka_protocol::messages::{
     DeleteShareGroupStateRequest, InitializeShareGroupStateRequest, ReadShareGroupStateRequest,
@@ -42,27 +47,12 @@ use barnabas_coordinator::share_state::{
     DeleteState, InitializeState, ReadState, ReadSummary, WriteState,
 };
 use barnabas_protocol::error::Refusal;
-use barnabas_protocol::newer::add_voter::AddRaftVoterRequest;
-use barnabas_protocol::newer::api_versions::{ApiVersionsRequest, ApiVersionsResponse};
 use barnabas_protocol::newer::broker_heartbeat::BrokerHeartbeatRequest;
-use barnabas_protocol::newer::delete_groups::DeleteGroupsRequest;
-use barnabas_protocol::newer::list_offsets::ListOffsetsRequest;
-use barnabas_protocol::newer::log_dirs::DescribeLogDirsRequest;
-use barnabas_protocol::newer::offsets::{
-    OffsetCommitRequest, OffsetFetchRequest, TxnOffsetCommitRequest,
-};
 use barnabas_protocol::newer::share_acknowledge::ShareAcknowledgeRequest;
 use barnabas_protocol::newer::share_fetch::ShareFetchRequest;
-use barnabas_protocol::newer::share_offsets::DescribeShareGroupOffsetsRequest;
-use barnabas_protocol::newer::share_state::{
-    ReadShareGroupStateSummaryRequest, WriteShareGroupStateRequest,
-};
-use barnabas_protocol::newer::streams_describe::{
-    StreamsGroupDescribeRequest, StreamsGroupTopologyDescriptionUpdateRequest,
-};
+use barnabas_protocol::newer::streams_describe::StreamsGroupDescribeRequest;
 use barnabas_protocol::newer::streams_heartbeat::StreamsGroupHeartbeatRequest;
 use barnabas_protocol::newer::txn_markers::WriteTxnMarkersRequest;
-use barnabas_protocol::newer::unregister_controller::UnregisterControllerRequest;
 use barnabas_protocol::private_apis::{
     BackupMessageRequest, ConsoleMessageRequest, PrivateResponse, RegistryMessageRequest,
     RestoreRecordsRequest, VoterMessageRequest,

@@ -5,27 +5,30 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use kafka_protocol::messages::{
-    AddOffsetsToTxnResponse, AddPartitionsToTxnResponse, AllocateProducerIdsResponse,
-    AlterConfigsResponse, AlterPartitionReassignmentsResponse, AlterPartitionResponse,
-    AlterReplicaLogDirsResponse, AlterShareGroupOffsetsResponse, AlterUserScramCredentialsResponse,
-    AssignReplicasToDirsResponse, BrokerRegistrationResponse, ConsumerGroupDescribeResponse,
-    ConsumerGroupHeartbeatResponse, ControllerRegistrationResponse, CreateAclsResponse,
-    CreateDelegationTokenResponse, CreatePartitionsResponse, CreateTopicsResponse,
-    DeleteAclsResponse, DeleteRecordsResponse, DeleteShareGroupOffsetsResponse,
-    DeleteTopicsResponse, DescribeAclsResponse, DescribeClientQuotasResponse,
-    DescribeClusterResponse, DescribeConfigsResponse, DescribeDelegationTokenResponse,
-    DescribeGroupsResponse, DescribeProducersResponse, DescribeQuorumResponse,
-    DescribeTopicPartitionsResponse, DescribeTransactionsResponse,
-    DescribeUserScramCredentialsResponse, ElectLeadersResponse, EndTxnResponse, EnvelopeResponse,
-    ExpireDelegationTokenResponse, FetchResponse, FetchSnapshotResponse, FindCoordinatorResponse,
-    GetTelemetrySubscriptionsResponse, HeartbeatResponse, IncrementalAlterConfigsResponse,
-    InitProducerIdResponse, JoinGroupResponse, LeaveGroupResponse, ListConfigResourcesResponse,
-    ListGroupsResponse, ListPartitionReassignmentsResponse, ListTransactionsResponse,
-    MetadataResponse, OffsetCommitResponse, OffsetDeleteResponse, OffsetFetchResponse,
-    OffsetForLeaderEpochResponse, PushTelemetryResponse, RemoveRaftVoterResponse,
-    RenewDelegationTokenResponse, SaslAuthenticateResponse, SaslHandshakeResponse,
-    ShareGroupDescribeResponse, ShareGroupHeartbeatResponse, SyncGroupResponse,
-    UnregisterBrokerResponse, UpdateFeaturesResponse,
+    AddOffsetsToTxnResponse, AddPartitionsToTxnResponse, AddRaftVoterResponse,
+    AllocateProducerIdsResponse, AlterConfigsResponse, AlterPartitionReassignmentsResponse,
+    AlterPartitionResponse, AlterReplicaLogDirsResponse, AlterShareGroupOffsetsResponse,
+    AlterUserScramCredentialsResponse, ApiVersionsResponse, AssignReplicasToDirsResponse,
+    BrokerRegistrationResponse, ConsumerGroupDescribeResponse, ConsumerGroupHeartbeatResponse,
+    ControllerRegistrationResponse, CreateAclsResponse, CreateDelegationTokenResponse,
+    CreatePartitionsResponse, CreateTopicsResponse, DeleteAclsResponse, DeleteGroupsResponse,
+    DeleteRecordsResponse, DeleteShareGroupOffsetsResponse, DeleteTopicsResponse,
+    DescribeAclsResponse, DescribeClientQuotasResponse, DescribeClusterResponse,
+    DescribeConfigsResponse, DescribeDelegationTokenResponse, DescribeGroupsResponse,
+    DescribeLogDirsResponse, DescribeProducersResponse, DescribeQuorumResponse,
+    DescribeShareGroupOffsetsResponse, DescribeTopicPartitionsResponse,
+    DescribeTransactionsResponse, DescribeUserScramCredentialsResponse, ElectLeadersResponse,
+    EndTxnResponse, EnvelopeResponse, ExpireDelegationTokenResponse, FetchResponse,
+    FetchSnapshotResponse, FindCoordinatorResponse, GetTelemetrySubscriptionsResponse,
+    HeartbeatResponse, IncrementalAlterConfigsResponse, InitProducerIdResponse, JoinGroupResponse,
+    LeaveGroupResponse, ListConfigResourcesResponse, ListGroupsResponse, ListOffsetsResponse,
+    ListPartitionReassignmentsResponse, ListTransactionsResponse, MetadataResponse,
+    OffsetCommitResponse, OffsetDeleteResponse, OffsetFetchResponse, OffsetForLeaderEpochResponse,
+    PushTelemetryResponse, RemoveRaftVoterResponse, RenewDelegationTokenResponse,
+    SaslAuthenticateResponse, SaslHandshakeResponse, ShareGroupDescribeResponse,
+    ShareGroupHeartbeatResponse, StreamsGroupTopologyDescriptionUpdateResponse, SyncGroupResponse,
+    TxnOffsetCommitResponse, UnregisterBrokerResponse, UnregisterControllerResponse,
+    UpdateFeaturesResponse, WriteTxnMarkersResponse,
 };
 use kafka_protocol::messages::{AlterClientQuotasResponse, ProduceRequest};
 use kafka_protocol::protocol::Request;
@@ -36,21 +39,10 @@ use barnabas_base::logging::debug;
 use barnabas_os::clock;
 use barnabas_os::two_queues::TimeMeter;
 use barnabas_protocol::fetch::FetchResponseFrame;
-use barnabas_protocol::newer::add_voter::AddRaftVoterResponse;
-use barnabas_protocol::newer::api_versions::ApiVersionsResponse;
 use barnabas_protocol::newer::broker_heartbeat::BrokerHeartbeatResponse;
-use barnabas_protocol::newer::delete_groups::DeleteGroupsResponse;
-use barnabas_protocol::newer::list_offsets::ListOffsetsResponse;
-use barnabas_protocol::newer::log_dirs::DescribeLogDirsResponse;
-use barnabas_protocol::newer::offsets::TxnOffsetCommitResponse;
 use barnabas_protocol::newer::share_acknowledge::ShareAcknowledgeResponse;
-use barnabas_protocol::newer::share_offsets::DescribeShareGroupOffsetsResponse;
-use barnabas_protocol::newer::streams_describe::{
-    StreamsGroupDescribeResponse, StreamsGroupTopologyDescriptionUpdateResponse,
-};
+use barnabas_protocol::newer::streams_describe::StreamsGroupDescribeResponse;
 use barnabas_protocol::newer::streams_heartbeat::StreamsGroupHeartbeatResponse;
-use barnabas_protocol::newer::txn_markers::WriteTxnMarkersResponse;
-use barnabas_protocol::newer::unregister_controller::UnregisterControllerResponse;
 use barnabas_protocol::private_apis::PrivateResponse;
 use barnabas_protocol::produce::ProduceResponseFrame;
 use barnabas_protocol::share_fetch_frame::ShareFetchFrame;

@@ -11,6 +11,7 @@ use std::sync::Arc;
 use kafka_protocol::messages::api_versions_response::{
     ApiVersion, FinalizedFeatureKey, SupportedFeatureKey,
 };
+use kafka_protocol::messages::{ApiVersionsRequest, ApiVersionsResponse};
 use kafka_protocol::protocol::StrBytes;
 
 use super::context::NodeContext;
@@ -23,7 +24,6 @@ use barnabas_base::logging::info;
 use barnabas_metadata::image::features::KRAFT_VERSION;
 use barnabas_metadata::support::SUPPORTED_FEATURES;
 use barnabas_protocol::error::{ErrorCode, Refusal};
-use barnabas_protocol::newer::api_versions::{ApiVersionsRequest, ApiVersionsResponse};
 use barnabas_protocol::process_check::ProcessCheck;
 use barnabas_protocol::tags;
 use barnabas_quorum::LeaderContact;
@@ -40,8 +40,7 @@ impl Refuse for ApiVersionsRequest {
     type Response = ApiVersionsResponse;
 
     fn refuse(&self, _version: i16, refusal: &Refusal) -> ApiVersionsResponse {
-        let response = kafka_protocol::messages::ApiVersionsResponse::default();
-        ApiVersionsResponse(response.with_error_code(refusal.code.code()))
+        ApiVersionsResponse::default().with_error_code(refusal.code.code())
     }
 }
 
@@ -70,12 +69,13 @@ pub(crate) fn api_versions(
         .iter()
         .filter(|api| serves_metrics || !api.is_telemetry());
     let served = served.filter(|api| api.is_listed_on(ctx.session.kind));
-    let mut response = kafka_protocol::messages::ApiVersionsResponse::default()
+    let mut response = ApiVersionsResponse::default()
         .with_api_keys(served.map(to_api_version).collect())
         .with_supported_features(supported_features(ctx.version))
         .with_finalized_features(finalized_features(ctx))
         .with_finalized_features_epoch(ctx.metadata.end_offset - 1);
-    if let Some(field) = &request.process_check.0 {
+    let own_fields = &request.unknown_tagged_fields;
+    if let Some(field) = own_fields.get(&tags::PROCESS_CHECK) {
         ctx.session.watches_exit.get_or_init(|| ());
         let own = ProcessCheck {
             incarnation_id: ctx.node.incarnation_id,
@@ -87,20 +87,20 @@ pub(crate) fn api_versions(
             .unknown_tagged_fields
             .insert(tags::PROCESS_CHECK, route);
     }
-    if request.has_quorum.0.is_some() {
+    if own_fields.contains_key(&tags::HAS_QUORUM) {
         let has_quorum = ctx.node.quorum.leader_contact() == LeaderContact::Current;
         let field = vec![u8::from(has_quorum)].into();
         response
             .unknown_tagged_fields
             .insert(tags::HAS_QUORUM, field);
     }
-    Ok(ApiVersionsResponse(response))
+    Ok(response)
 }
 
 /// Refuses a client whose metadata has led it to another cluster or node than it expects. As in
 /// Kafka, only a broker compares them, and only after a login.
 fn check_receiver(ctx: &NodeContext, request: &ApiVersionsRequest) -> Result<(), ErrorCode> {
-    let (cluster, node) = match (&request.cluster_id, request.node_id) {
+    let (cluster, node) = match (request.cluster_id.as_deref(), NodeId(request.node_id)) {
         (None, NodeId(-1)) => return Ok(()),
         (None, _) | (_, NodeId(-1)) => return Err(ErrorCode::InvalidRequest),
         (Some(cluster), node) => (cluster, node),
@@ -121,10 +121,9 @@ fn check_receiver(ctx: &NodeContext, request: &ApiVersionsRequest) -> Result<(),
 
 /// The response, in version 0, to an ApiVersions request of an unsupported version.
 pub(crate) fn unsupported_version_response(api_versions: &Api) -> ApiVersionsResponse {
-    let response = kafka_protocol::messages::ApiVersionsResponse::default()
+    ApiVersionsResponse::default()
         .with_error_code(ErrorCode::UnsupportedVersion.code())
-        .with_api_keys(vec![to_api_version(api_versions)]);
-    ApiVersionsResponse(response)
+        .with_api_keys(vec![to_api_version(api_versions)])
 }
 
 fn to_api_version(api: &Api) -> ApiVersion {

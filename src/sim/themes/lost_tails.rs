@@ -13,6 +13,7 @@ use crate::stored::{intact_end, stray_offsets};
 use crate::topics::TOPIC;
 use crate::world::World;
 use crate::{admin, checks, consumer, share_worker};
+use barnabas_client::UpToKafka41;
 use barnabas_metadata::image::configs::Resource;
 use barnabas_metadata::image::topics::Partition;
 use barnabas_os::sim;
@@ -337,6 +338,7 @@ impl Story {
         let request = ListOffsetsRequest::default()
             .with_replica_id((-1).into())
             .with_topics(vec![topic]);
+        let request = UpToKafka41(request);
         let list = async |client: &mut Client| {
             let leader = client.leader(0).await?;
             let found = &client.call(leader, &request).await?.topics[0].partitions[0];

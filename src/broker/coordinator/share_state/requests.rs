@@ -7,8 +7,19 @@ use barnabas_base::{LeaderEpoch, TopicId};
 use barnabas_metadata::record::UncleanElection;
 use barnabas_protocol::codec::message;
 use barnabas_protocol::error::Refusal;
-pub use barnabas_protocol::newer::share_state::StateBatch;
 use barnabas_state_machine::request::define_requests;
+
+message! {
+    /// A range of offsets with one delivery count and one state: 0 available, 2 acknowledged,
+    /// 3 archiving, 4 archived. The records of `__share_group_state` store it in this encoding.
+    #[derive(Copy, Eq)]
+    pub struct StateBatch {
+        first_offset: i64,
+        last_offset: i64,
+        delivery_state: i8,
+        delivery_count: i16,
+    }
+}
 
 define_requests! {
     InitializeState -> Result<(), Refusal>;

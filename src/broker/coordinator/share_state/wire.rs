@@ -5,7 +5,8 @@ use std::sync::Arc;
 
 use kafka_protocol::messages::{
     DeleteShareGroupStateRequest, InitializeShareGroupStateRequest, ReadShareGroupStateRequest,
-    read_share_group_state_response,
+    ReadShareGroupStateSummaryRequest, WriteShareGroupStateRequest,
+    read_share_group_state_response, write_share_group_state_request,
 };
 use kafka_protocol::protocol::Request as KafkaRequest;
 
@@ -16,9 +17,6 @@ use super::requests::{
 };
 use barnabas_base::{LeaderEpoch, TopicId};
 use barnabas_protocol::error::{ErrorCode, Refusal};
-use barnabas_protocol::newer::share_state::{
-    ReadShareGroupStateSummaryRequest, WriteShareGroupStateRequest,
-};
 use barnabas_protocol::tags::{self, LOST_TAILS};
 use barnabas_state_machine::request::Request;
 
@@ -200,14 +198,14 @@ state_call! {
             leader_epoch: LeaderEpoch(it.leader_epoch),
             start_offset: it.start_offset,
             delivery_complete_count: it.delivery_complete_count,
-            batches: it.state_batches.clone(),
+            batches: it.state_batches.iter().map(from_written_batch).collect(),
         },
         |call, it| {
             it.state_epoch = call.state_epoch;
             it.leader_epoch = call.leader_epoch.0;
             it.start_offset = call.start_offset;
             it.delivery_complete_count = call.delivery_complete_count;
-            it.state_batches.clone_from(&call.batches);
+            it.state_batches = call.batches.iter().map(to_written_batch).collect();
         };
     response: |_| (), |(), _| {};
 }
@@ -251,6 +249,23 @@ fn from_read_batch(batch: &read_share_group_state_response::StateBatch) -> State
 
 fn to_read_batch(batch: &StateBatch) -> read_share_group_state_response::StateBatch {
     read_share_group_state_response::StateBatch::default()
+        .with_first_offset(batch.first_offset)
+        .with_last_offset(batch.last_offset)
+        .with_delivery_state(batch.delivery_state)
+        .with_delivery_count(batch.delivery_count)
+}
+
+fn from_written_batch(batch: &write_share_group_state_request::StateBatch) -> StateBatch {
+    StateBatch {
+        first_offset: batch.first_offset,
+        last_offset: batch.last_offset,
+        delivery_state: batch.delivery_state,
+        delivery_count: batch.delivery_count,
+    }
+}
+
+fn to_written_batch(batch: &StateBatch) -> write_share_group_state_request::StateBatch {
+    write_share_group_state_request::StateBatch::default()
         .with_first_offset(batch.first_offset)
         .with_last_offset(batch.last_offset)
         .with_delivery_state(batch.delivery_state)

@@ -43,7 +43,6 @@ use barnabas_metadata::version::MetadataVersion;
 use barnabas_os::clock;
 use barnabas_os::node_denial::NodeDenialLog;
 use barnabas_protocol::follower_fetch::{self, Fetched, FetchedRecords, FollowerPosition};
-use barnabas_protocol::newer;
 
 const LOGGER: &str = "barnabas::replica::replication::fetcher";
 
@@ -447,12 +446,10 @@ impl Fetcher {
     /// Returns `None` if the request has failed or was abandoned.
     async fn list_offsets(&mut self, request: ListOffsetsRequest) -> Option<ListOffsetsResponse> {
         let version = self.metadata_version.list_offsets_version();
-        let mut exchange = self
-            .link
-            .send(newer::list_offsets::ListOffsetsRequest(request), version);
+        let mut exchange = self.link.send(request, version);
         let outcome = self.wait_for(&mut exchange, false).await;
         let outcome = outcome.inspect_err(|_| self.link.disconnect()).ok()?;
-        self.finish(outcome).await.map(|response| response.0)
+        self.finish(outcome).await
     }
 
     async fn wait_for<T>(

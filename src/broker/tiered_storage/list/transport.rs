@@ -14,8 +14,8 @@ use parking_lot::Mutex;
 
 use crate::fault::Fault;
 use barnabas_base::{LeaderEpoch, NodeId, TopicId};
-use barnabas_client::LATEST;
 use barnabas_client::names::topic_name;
+use barnabas_client::{LATEST, UpToKafka41};
 use barnabas_coordinator::leaders::{LeaderConnections, append_locally};
 use barnabas_log::fault::WithPath;
 use barnabas_log::read::{LookupResult, ReadRange};
@@ -137,6 +137,7 @@ impl Transport {
         let request = ListOffsetsRequest::default()
             .with_replica_id((-1).into())
             .with_topics(vec![topic]);
+        let request = UpToKafka41(request);
         let response = self.leaders.call(target.leader, &request).await;
         let topics = response.into_iter().flat_map(|it| it.topics);
         let result = topics.flat_map(|it| it.partitions).next();

@@ -18,7 +18,7 @@ use crate::consumer::records::{
     AbortedTransactions, PartitionKey, ReceivedRecord, decode, invalid,
 };
 use crate::names::{string, topic_name};
-use crate::{ClientError, Cluster, Connection, EARLIEST, LATEST, NextOffset, Target};
+use crate::{ClientError, Cluster, Connection, EARLIEST, LATEST, NextOffset, Target, UpToKafka41};
 use barnabas_base::Backoff;
 use barnabas_base::logging::{info, warn};
 use barnabas_os::clock;
@@ -449,6 +449,7 @@ impl Consumer {
                 .with_replica_id(BrokerId(-1))
                 .with_isolation_level(self.options.isolation_level as i8)
                 .with_topics(topics);
+            let request = UpToKafka41(request);
             let response = match cluster
                 .call_once(Target::Broker(leader), &request, i16::MAX)
                 .await

@@ -1,33 +1,27 @@
-use kafka_protocol::protocol::StrBytes;
+use kafka_protocol::messages::OffsetFetchRequest;
+use kafka_protocol::messages::offset_fetch_request::{
+    OffsetFetchRequestGroup, OffsetFetchRequestTopics,
+};
+use kafka_protocol::protocol::{Encodable, StrBytes};
 
 use super::*;
-use crate::codec;
-use crate::newer::offsets::{OffsetFetchRequest, OffsetFetchRequestGroup, OffsetFetchRequestTopic};
 
-fn topic(name: &str, partitions: impl IntoIterator<Item = i32>) -> OffsetFetchRequestTopic {
-    OffsetFetchRequestTopic {
-        name: StrBytes::from_string(name.into()).into(),
-        partition_indexes: partitions.into_iter().collect(),
-        ..Default::default()
-    }
+fn topic(name: &str, partitions: impl IntoIterator<Item = i32>) -> OffsetFetchRequestTopics {
+    OffsetFetchRequestTopics::default()
+        .with_name(StrBytes::from_string(name.into()).into())
+        .with_partition_indexes(partitions.into_iter().collect())
 }
 
 /// Checks an OffsetFetch that names one group for each list of topics.
-fn offset_fetch(lists: Vec<Option<Vec<OffsetFetchRequestTopic>>>) -> Checked {
+fn offset_fetch(lists: Vec<Option<Vec<OffsetFetchRequestTopics>>>) -> Checked {
     offset_fetch_within(64 << 20, lists)
 }
 
-fn offset_fetch_within(bytes: usize, lists: Vec<Option<Vec<OffsetFetchRequestTopic>>>) -> Checked {
-    let group = |topics| OffsetFetchRequestGroup {
-        topics,
-        ..Default::default()
-    };
-    let request = OffsetFetchRequest {
-        groups: lists.into_iter().map(group).collect(),
-        ..Default::default()
-    };
+fn offset_fetch_within(bytes: usize, lists: Vec<Option<Vec<OffsetFetchRequestTopics>>>) -> Checked {
+    let group = |topics| OffsetFetchRequestGroup::default().with_topics(topics);
+    let request = OffsetFetchRequest::default().with_groups(lists.into_iter().map(group).collect());
     let mut body = Vec::new();
-    codec::encode(&request, 9, true, &mut body);
+    request.encode(&mut body, 9).unwrap();
     check(9, 9, &mut body.into(), bytes).map(drop)
 }
 

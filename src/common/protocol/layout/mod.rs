@@ -1,5 +1,8 @@
-//! The layouts of requests. The `kafka_protocol` crate allocates an array by its claimed length, and a
-//! decoded element needs hundreds of times its encoding. So each request is checked before it is decoded.
+//! The layouts of requests, by which each request is checked before it is decoded.
+//!
+//! The `kafka_protocol` crate only refuses an array with more elements than there are bytes left.
+//! An element of one byte can still need hundreds of bytes once it is decoded and has its result, so
+//! a frame of a permitted size could exhaust the memory of a node.
 //!
 //! - `table`: the layouts, from `requests.txt`.
 //! - `walk`: steps through a request.

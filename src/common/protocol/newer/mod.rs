@@ -1,42 +1,31 @@
-//! The messages of which Kafka has newer versions than the `kafka_protocol` crate. Each is declared
-//! in all its versions, with the names of Kafka's fields, and implements the traits of the crate.
+//! The requests and responses that we declare with `message!` instead of taking them from the
+//! `kafka_protocol` crate. Each has all its versions and the names of Kafka's fields, and implements
+//! the traits of the crate. The crate has these APIs too, but its types lack something that we need.
 //!
-//! - `api_versions`: ApiVersions.
-//! - `list_offsets`: ListOffsets.
-//! - `offsets`: OffsetCommit, OffsetFetch and TxnOffsetCommit.
-//! - `delete_groups`: DeleteGroups.
-//! - `txn_markers`: WriteTxnMarkers.
-//! - `log_dirs`: DescribeLogDirs.
+//! Our nodes add tagged fields to these, which the crate would return only as undecoded bytes:
 //! - `broker_heartbeat`: BrokerHeartbeat.
-//! - `add_voter`: AddRaftVoter.
-//! - `share_fetch`: ShareFetch.
+//! - `txn_markers`: the request of WriteTxnMarkers.
+//!
+//! These two carry the same acknowledgements. The crate has separate types for each, so every fetch
+//! would have to copy its acknowledgements before the common code could apply them:
 //! - `share_acknowledge`: ShareAcknowledge, and the parts that ShareFetch has too.
-//! - `share_state`: WriteShareGroupState and ReadShareGroupStateSummary.
-//! - `share_offsets`: DescribeShareGroupOffsets.
-//! - `streams_heartbeat`: StreamsGroupHeartbeat.
-//! - `streams_describe`: StreamsGroupDescribe and StreamsGroupTopologyDescriptionUpdate.
+//! - `share_fetch`: ShareFetch.
+//!
+//! The group coordinator keeps the parts of these in its state and stores them in its records. The
+//! crate has separate types for each message, and their strings keep the whole request in memory:
 //! - `streams`: the parts that the messages of streams groups have in common.
-//! - `api`: the traits.
-//! - `unregister_controller`: UnregisterController.
-//! - `unchanged`: one more version for a message of the crate.
+//! - `streams_heartbeat`: StreamsGroupHeartbeat.
+//! - `streams_describe`: StreamsGroupDescribe.
+//!
+//! `api` implements the traits.
 
-pub mod add_voter;
 mod api;
-pub mod api_versions;
 pub mod broker_heartbeat;
-pub mod delete_groups;
-pub mod list_offsets;
-pub mod log_dirs;
 #[cfg(test)]
 mod newer_test;
-pub mod offsets;
 pub mod share_acknowledge;
 pub mod share_fetch;
-pub mod share_offsets;
-pub mod share_state;
 pub mod streams;
 pub mod streams_describe;
 pub mod streams_heartbeat;
 pub mod txn_markers;
-mod unchanged;
-pub mod unregister_controller;

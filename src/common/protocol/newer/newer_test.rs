@@ -1,5 +1,5 @@
-//! Holds the messages against the bytes of Kafka 4.4.0, which `testdata/Messages.java` prints, and
-//! against the versions that the `kafka_protocol` crate has.
+//! Compares our messages, and those that the `kafka_protocol` crate has gained since Kafka 4.1, with
+//! the bytes of Kafka 4.4.0, which `testdata/Messages.java` prints.
 
 use std::fmt::{Debug, Write};
 
@@ -7,72 +7,53 @@ use bytes::{Bytes, BytesMut};
 use kafka_protocol::messages as theirs;
 use kafka_protocol::protocol::{Decodable, Encodable, HeaderVersion, Message, Request};
 
-use super::add_voter::AddRaftVoterRequest;
 use super::api::LIMITS;
-use super::api_versions::{ApiVersionsRequest, ApiVersionsResponse};
 use super::broker_heartbeat::BrokerHeartbeatRequest;
-use super::delete_groups::DeleteGroupsRequest;
-use super::list_offsets::{ListOffsetsRequest, ListOffsetsResponse};
-use super::log_dirs::DescribeLogDirsRequest;
-use super::offsets::{
-    OffsetCommitRequest, OffsetFetchRequest, OffsetFetchRequestGroup, OffsetFetchRequestTopic,
-    TxnOffsetCommitRequest,
-};
 use super::share_acknowledge::ShareAcknowledgeRequest;
-use super::share_fetch::ShareFetchRequest;
-use super::share_offsets::{
-    DescribeShareGroupOffsetsRequest, DescribeShareGroupOffsetsRequestGroup,
-};
-use super::share_state::{ReadShareGroupStateSummaryRequest, WriteShareGroupStateRequest};
-use super::streams_describe::{
-    StreamsGroupDescribeRequest, StreamsGroupTopologyDescriptionUpdateRequest,
-};
+use super::share_fetch::{ForgottenTopic, ShareFetchRequest};
+use super::streams_describe::StreamsGroupDescribeRequest;
 use super::streams_heartbeat::StreamsGroupHeartbeatRequest;
-use super::txn_markers::{WritableTxnMarker, WriteTxnMarkersRequest, WriteTxnMarkersResponse};
-use super::unregister_controller::{UnregisterControllerRequest, UnregisterControllerResponse};
+use super::txn_markers::{WritableTxnMarker, WriteTxnMarkersRequest};
 use crate::inspect::{Content, Inspect};
-use barnabas_base::varint;
+use barnabas_base::{Uuid, varint};
 use barnabas_os::random::TestRng;
 
 const KAFKA: &str = include_str!("testdata/kafka-4.4.0-messages.txt");
 
-trait Declared: Message + Encodable + Decodable + HeaderVersion + Inspect + Default + Debug {}
+trait AnyMessage: Message + Encodable + Decodable + HeaderVersion + Default + Debug {}
 
-impl<T: Message + Encodable + Decodable + HeaderVersion + Inspect + Default + Debug> Declared
-    for T
-{
-}
+impl<T: Message + Encodable + Decodable + HeaderVersion + Default + Debug> AnyMessage for T {}
 
-/// Calls a function for each declared message and its counterpart in the crate.
-macro_rules! for_all_messages {
+/// Calls a function for each message that we declare, and its counterpart in the crate.
+macro_rules! for_our_messages {
     ($check:ident) => {
-        for_all_messages!(@requests $check: ApiVersionsRequest OffsetCommitRequest
-            OffsetFetchRequest WriteTxnMarkersRequest);
-        for_all_messages!($check: BrokerHeartbeatRequest DescribeLogDirsRequest);
-        for_all_messages!($check: AddRaftVoterRequest DeleteGroupsRequest TxnOffsetCommitRequest);
-        for_all_messages!($check: ShareFetchRequest ShareAcknowledgeRequest
-            WriteShareGroupStateRequest ReadShareGroupStateSummaryRequest
-            DescribeShareGroupOffsetsRequest)
+        for_our_messages!(@request $check: WriteTxnMarkersRequest);
+        for_our_messages!($check: BrokerHeartbeatRequest ShareFetchRequest ShareAcknowledgeRequest
+            StreamsGroupHeartbeatRequest StreamsGroupDescribeRequest)
     };
-    (@requests $check:ident: $($request:ident)+) => {{ $(
+    (@request $check:ident: $request:ident) => {
         assert_eq!($request::KEY, theirs::$request::KEY);
         $check::<$request, theirs::$request>();
-    )+ }};
+    };
     ($check:ident: $($request:ident)+) => {{ $(
-        for_all_messages!(@requests $check: $request);
+        for_our_messages!(@request $check: $request);
         $check::<<$request as Request>::Response, <theirs::$request as Request>::Response>();
     )+ }};
 }
 
-/// Calls a function for each message of the APIs that the crate lacks.
-macro_rules! for_messages_of_new_apis {
+/// Calls a function for each message of the test data that we take from the crate.
+macro_rules! for_messages_of_the_crate {
     ($check:ident) => {
-        for_messages_of_new_apis!($check: StreamsGroupHeartbeatRequest StreamsGroupDescribeRequest
-            StreamsGroupTopologyDescriptionUpdateRequest)
+        for_messages_of_the_crate!($check: AddRaftVoterRequest ApiVersionsRequest
+            DeleteGroupsRequest DescribeLogDirsRequest DescribeShareGroupOffsetsRequest
+            ListOffsetsRequest OffsetCommitRequest OffsetFetchRequest
+            ReadShareGroupStateSummaryRequest StreamsGroupTopologyDescriptionUpdateRequest
+            TxnOffsetCommitRequest UnregisterControllerRequest WriteShareGroupStateRequest
+            WriteTxnMarkersRequest)
     };
     ($check:ident: $($request:ident)+) => {{ $(
-        $check::<$request, ()>();
-        $check::<<$request as Request>::Response, ()>();
+        $check::<theirs::$request>();
+        $check::<<theirs::$request as Request>::Response>();
     )+ }};
 }
 
@@ -132,38 +113,88 @@ fn describe(value: &dyn Inspect, version: i16, out: &mut String) {
     write!(out, "={text}").unwrap();
 }
 
+/// Returns the fields of a message of the crate in the form of the test data. They are taken from its
+/// `Debug` output, which also has the fields of other versions.
+fn debugged_fields(message: &impl Debug) -> String {
+    let mut fields = String::new();
+    let debugged = format!("{message:?}");
+    let words = debugged.split(|it: char| " ,\"()[]{}".contains(it));
+    for word in words.filter(|word| !word.is_empty()) {
+        if let Some(name) = word.strip_suffix(':') {
+            write!(fields, " {name}").unwrap();
+        } else if let Ok(id) = uuid::Uuid::try_parse(word) {
+            write!(fields, "={}", Uuid::from(id)).unwrap();
+        } else if !word.starts_with(char::is_uppercase) {
+            write!(fields, "={word}").unwrap();
+        }
+    }
+    fields
+}
+
 fn decode_body<M: Decodable>(body: &Bytes, version: i16) -> anyhow::Result<M> {
     M::decode(&mut body.clone(), version)
 }
 
+/// Checks that a message has exactly the versions of Kafka, and the same bytes in each. Returns the
+/// samples with the messages that were decoded from them.
+fn check_bytes<M: AnyMessage>() -> Vec<(Sample, M)> {
+    let versions: Vec<_> = samples::<M>().iter().map(|it| it.version).collect();
+    assert_eq!(versions, Vec::from_iter(M::VERSIONS.min..=M::VERSIONS.max));
+    let mut decoded = Vec::new();
+    for sample in samples::<M>() {
+        let version = sample.version;
+        let message: M = decode_body(&sample.with_values, version).unwrap();
+        assert_eq!(encoded(&message, version), sample.with_values);
+        assert_eq!(encoded(&M::default(), version), sample.with_defaults);
+        assert!(decode_body::<M>(&sample.with_values, M::VERSIONS.max + 1).is_err());
+        decoded.push((sample, message));
+    }
+    for unknown in [M::VERSIONS.min - 1, M::VERSIONS.max + 1] {
+        assert!(M::default().encode(&mut BytesMut::new(), unknown).is_err());
+    }
+    decoded
+}
+
 #[test]
-fn every_version_has_the_fields_and_bytes_of_kafka() {
+fn our_messages_have_the_fields_and_bytes_of_kafka() {
     #[expect(clippy::extra_unused_type_parameters, reason = "all checks take both")]
-    fn check<M: Declared, T>() {
-        let versions: Vec<_> = samples::<M>().iter().map(|it| it.version).collect();
-        assert_eq!(versions, Vec::from_iter(M::VERSIONS.min..=M::VERSIONS.max));
-        for sample in samples::<M>() {
-            let version = sample.version;
-            let message: M = decode_body(&sample.with_values, version).unwrap();
+    fn check<M: AnyMessage + Inspect, T>() {
+        for (sample, message) in check_bytes::<M>() {
             let mut values = String::new();
-            describe(&message, version, &mut values);
-            assert_eq!(values.trim_start(), sample.values, "v{version}");
-            assert_eq!(encoded(&message, version), sample.with_values);
-            assert_eq!(encoded(&M::default(), version), sample.with_defaults);
+            describe(&message, sample.version, &mut values);
+            assert_eq!(values.trim_start(), sample.values, "v{}", sample.version);
         }
         for unknown in [M::VERSIONS.min - 1, M::VERSIONS.max + 1] {
             assert!(M::default().compute_size(unknown).is_err());
         }
     }
-    for_messages_of_new_apis!(check);
-    for_all_messages!(check);
+    for_our_messages!(check);
 }
 
 #[test]
-fn the_crate_agrees_about_the_versions_that_it_has() {
-    fn check<M: Declared, T: Message + Encodable + Decodable + HeaderVersion>() {
-        assert!(M::VERSIONS.max > T::VERSIONS.max, "the crate has caught up");
-        // The fields of the newest version are left out.
+fn the_messages_of_the_crate_have_the_fields_and_bytes_of_kafka() {
+    fn check<M: AnyMessage>() {
+        for (sample, message) in check_bytes::<M>() {
+            let fields = debugged_fields(&message);
+            let mut later_fields = fields.split_whitespace();
+            for expected in sample.values.split_whitespace() {
+                let is_found = later_fields.any(|field| field == expected);
+                assert!(
+                    is_found,
+                    "v{} lacks {expected}: {message:?}",
+                    sample.version
+                );
+            }
+        }
+    }
+    for_messages_of_the_crate!(check);
+}
+
+#[test]
+fn the_crate_agrees_with_our_messages() {
+    fn check<M: AnyMessage, T: AnyMessage>() {
+        assert_eq!(M::VERSIONS, T::VERSIONS);
+        // An older version leaves out the fields that it does not have.
         let newest = samples::<M>().pop().unwrap();
         let message: M = decode_body(&newest.with_values, newest.version).unwrap();
         for version in T::VERSIONS.min..=T::VERSIONS.max {
@@ -173,13 +204,12 @@ fn the_crate_agrees_about_the_versions_that_it_has() {
             assert_eq!(encoded(&of_crate, version), bytes);
         }
     }
-    for_all_messages!(check);
+    for_our_messages!(check);
 }
 
 #[test]
 fn truncated_messages_are_refused_and_mutated_ones_cause_no_panic() {
-    #[expect(clippy::extra_unused_type_parameters, reason = "all checks take both")]
-    fn check<M: Declared, T>() {
+    fn check<M: AnyMessage>() {
         let mut random = TestRng(1);
         // The first versions of ApiVersions have no fields.
         for sample in samples::<M>()
@@ -202,46 +232,30 @@ fn truncated_messages_are_refused_and_mutated_ones_cause_no_panic() {
             }
         }
     }
-    for_messages_of_new_apis!(check);
-    for_all_messages!(check);
+    #[expect(clippy::extra_unused_type_parameters, reason = "all checks take both")]
+    fn check_ours<M: AnyMessage, T>() {
+        check::<M>();
+    }
+    for_our_messages!(check_ours);
+    for_messages_of_the_crate!(check);
 }
 
 #[test]
 fn a_string_has_at_most_32767_bytes_after_its_repair() {
     let decode = |length, byte| {
-        let group = DescribeShareGroupOffsetsRequestGroup {
-            group_id: "#".repeat(length),
-            topics: None,
+        let sent = StreamsGroupDescribeRequest {
+            group_ids: vec!["#".repeat(length).into()],
+            ..Default::default()
         };
-        let groups = vec![group];
-        let bytes = encoded(&DescribeShareGroupOffsetsRequest { groups }, 1);
+        let bytes = encoded(&sent, 1);
         let bytes = bytes.iter().map(|it| if *it == b'#' { byte } else { *it });
-        let decoded = decode_body::<DescribeShareGroupOffsetsRequest>(&bytes.collect(), 1);
-        decoded.ok().map(|it| it.groups[0].group_id.len())
+        let decoded = decode_body::<StreamsGroupDescribeRequest>(&bytes.collect(), 1);
+        decoded.ok().map(|it| it.group_ids[0].len())
     };
     assert_eq!(decode(32_767, b'a'), Some(32_767));
     assert_eq!(decode(32_768, b'a'), None);
     assert_eq!(decode(10_000, 0xfc), Some(30_000));
     assert_eq!(decode(11_000, 0xfc), None);
-}
-
-#[test]
-fn the_messages_of_the_crate_have_the_bytes_of_kafka_in_their_newest_version() {
-    fn check<M: Message + Encodable + Decodable>() {
-        let newest = samples::<M>().pop().unwrap();
-        assert_eq!(newest.version, M::VERSIONS.max);
-        let message: M = decode_body(&newest.with_values, newest.version).unwrap();
-        assert_eq!(encoded(&message, newest.version), newest.with_values);
-        assert!(decode_body::<M>(&newest.with_values, newest.version + 1).is_err());
-    }
-    check::<ApiVersionsResponse>();
-    check::<UnregisterControllerRequest>();
-    check::<UnregisterControllerResponse>();
-    check::<ListOffsetsRequest>();
-    check::<ListOffsetsResponse>();
-    check::<WriteTxnMarkersResponse>();
-    check::<theirs::OffsetCommitResponse>();
-    check::<theirs::OffsetFetchResponse>();
 }
 
 #[test]
@@ -265,21 +279,17 @@ fn a_marker_with_the_next_epoch_is_recognized_in_each_version() {
 #[test]
 fn a_request_with_too_many_fields_is_refused() {
     let decode = |lengths: &[usize]| {
-        let topic = |length: &usize| OffsetFetchRequestTopic {
-            partition_indexes: vec![0; *length],
+        let topic = |length: &usize| ForgottenTopic {
+            partitions: vec![0; *length],
             ..Default::default()
         };
-        let group = OffsetFetchRequestGroup {
-            topics: Some(lengths.iter().map(topic).collect()),
-            ..Default::default()
-        };
-        let sent = OffsetFetchRequest {
-            groups: vec![group],
+        let sent = ShareFetchRequest {
+            forgotten_topics_data: lengths.iter().map(topic).collect(),
             ..Default::default()
         };
         let mut bytes = BytesMut::new();
-        sent.encode(&mut bytes, 10).unwrap();
-        let read = decode_body::<OffsetFetchRequest>(&bytes.freeze(), 10);
+        sent.encode(&mut bytes, 2).unwrap();
+        let read = decode_body::<ShareFetchRequest>(&bytes.freeze(), 2);
         read.map(drop).map_err(|error| error.to_string())
     };
     let refused = Err("the message has too many fields".to_owned());
@@ -291,13 +301,14 @@ fn a_request_with_too_many_fields_is_refused() {
 #[test]
 fn a_tagged_section_has_at_most_10000_fields() {
     let decode = |count: u32| {
-        let mut bytes = vec![1];
+        // No groups, and no authorized operations.
+        let mut bytes = vec![1, 0];
         varint::put_unsigned(&mut bytes, count);
         for tag in 0..count {
             varint::put_unsigned(&mut bytes, tag);
             bytes.push(0);
         }
-        decode_body::<DeleteGroupsRequest>(&bytes.into(), 3)
+        decode_body::<StreamsGroupDescribeRequest>(&bytes.into(), 0)
     };
     assert!(decode(10_000).is_ok());
     assert!(decode(10_001).is_err());

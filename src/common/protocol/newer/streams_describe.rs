@@ -1,5 +1,5 @@
 //! StreamsGroupDescribe: v0 (KIP-1071) · v1 the description of the topology (KIP-1331) and the name of
-//! the assignor (KIP-1357). StreamsGroupTopologyDescriptionUpdate: v0 (KIP-1331).
+//! the assignor (KIP-1357).
 
 use std::sync::Arc;
 
@@ -8,8 +8,6 @@ use super::streams::{Endpoint, KeyValue, TaskIds, TaskOffset, TopicInfo, nullabl
 use crate::codec::message;
 
 api!(89 [0..=1] StreamsGroupDescribeRequest => StreamsGroupDescribeResponse);
-api!(93 [0..=0] StreamsGroupTopologyDescriptionUpdateRequest
-    => StreamsGroupTopologyDescriptionUpdateResponse);
 
 /// The value of `topology_description_status` for a description that was requested and is missing.
 pub const DESCRIPTION_NOT_STORED: i8 = 1;
@@ -87,21 +85,6 @@ message! {
 }
 
 message! {
-    /// A member sends the graph of its processors.
-    pub struct StreamsGroupTopologyDescriptionUpdateRequest {
-        group_id: Arc<str>,
-        member_id: Arc<str>,
-        topology_epoch: i32,
-        topology_description: TopologyDescription,
-    }
-
-    /// The outcome of storing a description.
-    pub struct StreamsGroupTopologyDescriptionUpdateResponse {
-        throttle_time_ms: i32,
-        error_code: i16,
-        error_message: Option<String>,
-    }
-
     /// The graph of the processors of an application.
     pub struct TopologyDescription {
         subtopologies: Vec<TopologyDescriptionSubtopology>,

@@ -5,8 +5,9 @@
 
 use std::sync::Arc;
 
+use kafka_protocol::messages::WriteTxnMarkersResponse;
+
 use super::api::api;
-use super::unchanged::unchanged;
 use crate::codec::{TagContent, message};
 
 api!(27 [1..=2] WriteTxnMarkersRequest => existing WriteTxnMarkersResponse);
@@ -68,11 +69,6 @@ message! {
         name: Arc<str>,
         partition_indexes: Vec<i32>,
     }
-}
-
-unchanged! {
-    /// The outcome for each partition.
-    WriteTxnMarkersResponse in version 2
 }
 
 /// The transaction version from which on each transaction has an epoch of its own (KIP-890).

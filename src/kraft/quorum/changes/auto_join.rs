@@ -13,7 +13,7 @@ use kafka_protocol::protocol::StrBytes;
 use crate::view::QuorumView;
 use barnabas_base::logging::{info, warn};
 use barnabas_base::{Backoff, Uuid};
-use barnabas_client::{ClientError, Connection};
+use barnabas_client::{ClientError, Connection, UpToKafka41};
 use barnabas_os::clock;
 use barnabas_protocol::error::ErrorCode;
 
@@ -110,6 +110,7 @@ impl QuorumView {
             .with_voter_id(settings.node_id.0)
             .with_voter_directory_id(settings.directory_id.0.into())
             .with_listeners(listeners.collect());
+        let request = UpToKafka41(request);
         let response = leader.call(&request).await?;
         check_response(response.error_code, response.error_message)
     }

@@ -10,7 +10,13 @@ use std::sync::Arc;
 use kafka_protocol::messages::alter_replica_log_dirs_response::{
     AlterReplicaLogDirPartitionResult, AlterReplicaLogDirTopicResult,
 };
-use kafka_protocol::messages::{AlterReplicaLogDirsRequest, AlterReplicaLogDirsResponse};
+use kafka_protocol::messages::describe_log_dirs_response::{
+    DescribeLogDirsPartition, DescribeLogDirsResult, DescribeLogDirsTopic,
+};
+use kafka_protocol::messages::{
+    AlterReplicaLogDirsRequest, AlterReplicaLogDirsResponse, DescribeLogDirsRequest,
+    DescribeLogDirsResponse,
+};
 
 use crate::context::RequestContext;
 use crate::errors::dir_move_error;
@@ -21,10 +27,6 @@ use barnabas_log::dirs::log_dir::LogDir;
 use barnabas_metadata::version::MetadataVersion;
 use barnabas_os::tasks;
 use barnabas_protocol::error::{ErrorCode, Refusal};
-use barnabas_protocol::newer::log_dirs::{
-    DescribeLogDirsPartition, DescribeLogDirsRequest, DescribeLogDirsResponse,
-    DescribeLogDirsResult, DescribeLogDirsTopic,
-};
 use barnabas_security::acl::{Operation, Resource};
 use barnabas_security::audit::Change;
 
@@ -32,10 +34,11 @@ impl Refuse for DescribeLogDirsRequest {
     type Response = DescribeLogDirsResponse;
 
     fn refuse(&self, version: i16, refusal: &Refusal) -> DescribeLogDirsResponse {
-        DescribeLogDirsResponse {
-            error_code: if version >= 3 { refusal.code.code() } else { 0 },
-            ..Default::default()
-        }
+        DescribeLogDirsResponse::default().with_error_code(if version >= 3 {
+            refusal.code.code()
+        } else {
+            0
+        })
     }
 }
 
@@ -47,10 +50,9 @@ pub(crate) async fn describe(
     ctx.authorize(Operation::Describe, Resource::Cluster)?;
     let results = tasks::spawn_blocking(move || describe_log_dirs(&ctx, &request)).await;
     let results = results.map_err(|_| ErrorCode::UnknownServerError)?;
-    Ok(Reply::from(DescribeLogDirsResponse {
-        results,
-        ..Default::default()
-    }))
+    Ok(Reply::from(
+        DescribeLogDirsResponse::default().with_results(results),
+    ))
 }
 
 /// Describes the log directories. Blocks on the file system.
@@ -94,10 +96,8 @@ fn describe_log_dirs(
     let describe = |path: &PathBuf| match online.iter().find(|dir| dir.path() == path) {
         Some(dir) => {
             let partitions = by_dir.remove(&dir.id()).unwrap_or_default();
-            DescribeLogDirsResult {
-                is_cordoned: has_cordoning && dir.is_cordoned(),
-                ..online_dir_result(ctx.version, dir, partitions)
-            }
+            online_dir_result(ctx.version, dir, partitions)
+                .with_is_cordoned(has_cordoning && dir.is_cordoned())
         }
         None => offline_dir_result(path),
     };
@@ -127,24 +127,22 @@ fn online_dir_result(
 ) -> DescribeLogDirsResult {
     let mut topics: BTreeMap<Arc<str>, Vec<DescribeLogDirsPartition>> = BTreeMap::new();
     for (partition, described) in partitions {
-        let result = DescribeLogDirsPartition {
-            partition_index: partition.partition,
-            partition_size: i64::try_from(described.size).unwrap_or(i64::MAX),
-            offset_lag: described.lag,
-            is_future_key: described.is_future,
-        };
+        let result = DescribeLogDirsPartition::default()
+            .with_partition_index(partition.partition)
+            .with_partition_size(i64::try_from(described.size).unwrap_or(i64::MAX))
+            .with_offset_lag(described.lag)
+            .with_is_future_key(described.is_future);
         topics.entry(partition.topic).or_default().push(result);
     }
     let topics = topics.into_iter().map(|(name, mut partitions)| {
         partitions.sort_by_key(|partition| partition.partition_index);
-        let name = name.to_string();
-        DescribeLogDirsTopic { name, partitions }
+        DescribeLogDirsTopic::default()
+            .with_name(topic_name(&name))
+            .with_partitions(partitions)
     });
-    let mut result = DescribeLogDirsResult {
-        log_dir: dir.path().display().to_string(),
-        topics: topics.collect(),
-        ..Default::default()
-    };
+    let mut result = DescribeLogDirsResult::default()
+        .with_log_dir(dir.path().display().to_string().into())
+        .with_topics(topics.collect());
     if version >= 4 {
         // After an error the fields keep their default, which means "unknown".
         if !dir.watch.is_hanging()
@@ -158,11 +156,9 @@ fn online_dir_result(
 }
 
 fn offline_dir_result(path: &Path) -> DescribeLogDirsResult {
-    DescribeLogDirsResult {
-        error_code: ErrorCode::KafkaStorageError.code(),
-        log_dir: path.display().to_string(),
-        ..Default::default()
-    }
+    DescribeLogDirsResult::default()
+        .with_error_code(ErrorCode::KafkaStorageError.code())
+        .with_log_dir(path.display().to_string().into())
 }
 
 impl Refuse for AlterReplicaLogDirsRequest {

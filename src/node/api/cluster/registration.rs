@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use kafka_protocol::messages::{
     BrokerRegistrationRequest, BrokerRegistrationResponse, ControllerRegistrationRequest,
-    ControllerRegistrationResponse,
+    ControllerRegistrationResponse, UnregisterControllerRequest, UnregisterControllerResponse,
 };
 
 use crate::controller::ControllerContext;
@@ -23,9 +23,6 @@ use barnabas_controller::requests::{
 use barnabas_metadata::record::{Endpoint, FeatureRange};
 use barnabas_protocol::error::{ErrorCode, Refusal};
 use barnabas_protocol::newer::broker_heartbeat::{BrokerHeartbeatRequest, BrokerHeartbeatResponse};
-use barnabas_protocol::newer::unregister_controller::{
-    UnregisterControllerRequest, UnregisterControllerResponse,
-};
 use barnabas_protocol::tags;
 use barnabas_security::acl::Operation;
 
@@ -110,11 +107,9 @@ impl Refuse for UnregisterControllerRequest {
     type Response = UnregisterControllerResponse;
 
     fn refuse(&self, _version: i16, refusal: &Refusal) -> UnregisterControllerResponse {
-        UnregisterControllerResponse {
-            throttle_time_ms: 0,
-            error_code: refusal.code.code(),
-            error_message: error_message(refusal).map(|text| text.to_string()),
-        }
+        UnregisterControllerResponse::default()
+            .with_error_code(refusal.code.code())
+            .with_error_message(error_message(refusal))
     }
 }
 

@@ -6,16 +6,18 @@
 
 use std::sync::Arc;
 
-use kafka_protocol::messages::{RemoveRaftVoterRequest, RemoveRaftVoterResponse};
+use kafka_protocol::messages::{
+    AddRaftVoterRequest, AddRaftVoterResponse, RemoveRaftVoterRequest, RemoveRaftVoterResponse,
+};
 use kafka_protocol::protocol::StrBytes;
 
 use crate::context::RequestContext;
 use crate::controller::{ControllerContext, RequestOrigin};
 use crate::serve::{Refuse, Reply};
+use crate::text::error_message;
 use barnabas_base::NodeId;
 use barnabas_controller::requests::WriteRecords;
 use barnabas_protocol::error::{ErrorCode, Refusal};
-use barnabas_protocol::newer::add_voter::{AddRaftVoterRequest, AddRaftVoterResponse};
 use barnabas_protocol::records::control::VoterEndpoint;
 use barnabas_quorum::{ChangeOutcome, VoterChange, VoterKey};
 use barnabas_security::acl::Operation;
@@ -31,11 +33,9 @@ impl Refuse for AddRaftVoterRequest {
     type Response = AddRaftVoterResponse;
 
     fn refuse(&self, _version: i16, refusal: &Refusal) -> AddRaftVoterResponse {
-        AddRaftVoterResponse {
-            error_code: refusal.code.code(),
-            error_message: Some(refusal.message_or_default().to_owned()),
-            ..Default::default()
-        }
+        AddRaftVoterResponse::default()
+            .with_error_code(refusal.code.code())
+            .with_error_message(error_message(refusal))
     }
 }
 
@@ -56,18 +56,15 @@ pub(crate) async fn add_voter(
     check_request(&ctx, request.cluster_id.as_deref())?;
     let endpoints = request.listeners.iter().map(|listener| VoterEndpoint {
         name: listener.name.to_uppercase(),
-        host: listener.host.clone(),
+        host: listener.host.to_string(),
         port: listener.port,
     });
     let voter = VoterKey {
-        id: request.voter_id,
-        directory: request.voter_directory_id,
+        id: NodeId(request.voter_id),
+        directory: request.voter_directory_id.into(),
     };
     change_voters(&ctx, &VoterChange::Add(voter, endpoints.collect())).await?;
-    let response = AddRaftVoterResponse {
-        error_message: Some(SUCCESS.to_owned()),
-        ..Default::default()
-    };
+    let response = AddRaftVoterResponse::default().with_error_message(Some(SUCCESS.into()));
     Ok(response.into())
 }
 

@@ -57,7 +57,7 @@ const READS: [i16; 18] = [
     ApiKey::DescribeCluster as i16,
     ApiKey::ConsumerGroupDescribe as i16,
     ApiKey::ShareGroupDescribe as i16,
-    STREAMS_GROUP_DESCRIBE_KEY,
+    ApiKey::StreamsGroupDescribe as i16,
     ApiKey::DescribeShareGroupOffsets as i16,
 ];
 /// The changes that need a certain broker. All others go to the controller in an Envelope.
@@ -69,7 +69,6 @@ const CHANGES: [ApiKey; 6] = [
     ApiKey::DeleteGroups,
     ApiKey::AlterShareGroupOffsets,
 ];
-const STREAMS_GROUP_DESCRIBE_KEY: i16 = 89;
 /// Without a quorum, a broker may never learn of the last records.
 const CATCH_UP_TIME: Duration = Duration::from_millis(250);
 

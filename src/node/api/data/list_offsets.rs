@@ -18,7 +18,10 @@ use kafka_protocol::messages::offset_for_leader_epoch_request::OffsetForLeaderPa
 use kafka_protocol::messages::offset_for_leader_epoch_response::{
     EpochEndOffset, OffsetForLeaderTopicResult,
 };
-use kafka_protocol::messages::{OffsetForLeaderEpochRequest, OffsetForLeaderEpochResponse};
+use kafka_protocol::messages::{
+    ListOffsetsRequest, ListOffsetsResponse, OffsetForLeaderEpochRequest,
+    OffsetForLeaderEpochResponse,
+};
 
 use crate::context::RequestContext;
 use crate::errors::partition_error;
@@ -27,7 +30,6 @@ use barnabas_base::LeaderEpoch;
 use barnabas_log::leader_epochs::EpochEnd;
 use barnabas_os::clock;
 use barnabas_protocol::error::{ErrorCode, Refusal};
-use barnabas_protocol::newer::list_offsets::{ListOffsetsRequest, ListOffsetsResponse};
 use barnabas_protocol::tags::{self, RECORD_TIMESTAMPS, RECORD_TIMESTAMPS_MAX};
 use barnabas_replica::partition::{FetchIsolation, Partition};
 use barnabas_security::acl::{Operation, Resource};
@@ -62,8 +64,7 @@ impl Refuse for ListOffsetsRequest {
     fn refuse(&self, version: i16, refusal: &Refusal) -> ListOffsetsResponse {
         let topics = self.topics.iter();
         let topics = topics.map(|topic| refused_topic(version, topic, refusal.code));
-        let response = kafka_protocol::messages::ListOffsetsResponse::default();
-        ListOffsetsResponse(response.with_topics(topics.collect()))
+        ListOffsetsResponse::default().with_topics(topics.collect())
     }
 }
 

@@ -1,7 +1,7 @@
 //! The parts of each API's requests, and the place of an error in its response. `Refuse` builds the
 //! errors, so they have the fields that the broker's own errors have.
 
-// The imports by name replace the requests of which the crate lacks a version.
+// The imports by name replace the requests that `barnabas_protocol` declares itself.
 use kafka_protocol::messages::*;
 
 use super::injection::{
@@ -15,17 +15,8 @@ use crate::data::produce;
 use crate::serve::Refuse;
 use barnabas_metadata::image::configs::ResourceType;
 use barnabas_protocol::error::ErrorCode;
-use barnabas_protocol::newer::add_voter::AddRaftVoterRequest;
-use barnabas_protocol::newer::api_versions::ApiVersionsRequest;
-use barnabas_protocol::newer::delete_groups::DeleteGroupsRequest;
-use barnabas_protocol::newer::list_offsets::ListOffsetsRequest;
-use barnabas_protocol::newer::log_dirs::DescribeLogDirsRequest;
-use barnabas_protocol::newer::offsets::{OffsetCommitRequest, TxnOffsetCommitRequest};
-use barnabas_protocol::newer::streams_describe::{
-    StreamsGroupDescribeRequest, StreamsGroupTopologyDescriptionUpdateRequest,
-};
+use barnabas_protocol::newer::streams_describe::StreamsGroupDescribeRequest;
 use barnabas_protocol::newer::streams_heartbeat::StreamsGroupHeartbeatRequest;
-use barnabas_protocol::newer::unregister_controller::UnregisterControllerRequest;
 
 const TRANSACTION: Field = Field::TransactionalId;
 

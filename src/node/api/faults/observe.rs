@@ -6,7 +6,8 @@ use std::sync::Arc;
 
 use kafka_protocol::messages::{
     ConsumerGroupHeartbeatRequest, ConsumerGroupHeartbeatResponse, FetchRequest, HeartbeatRequest,
-    JoinGroupRequest, LeaveGroupRequest, SyncGroupRequest, SyncGroupResponse,
+    JoinGroupRequest, LeaveGroupRequest, ListOffsetsRequest, OffsetCommitRequest,
+    OffsetFetchRequest, SyncGroupRequest, SyncGroupResponse,
 };
 
 use super::positions::{Connection, GroupMember, PartitionId, Positions};
@@ -14,8 +15,6 @@ use super::selection::Part;
 use crate::context::RequestContext;
 use barnabas_base::TopicId;
 use barnabas_metadata::image::MetadataImage;
-use barnabas_protocol::newer::list_offsets::ListOffsetsRequest;
-use barnabas_protocol::newer::offsets::{OffsetCommitRequest, OffsetFetchRequest};
 use barnabas_protocol::subscription::{Assignment, NamedPartitions, Subscription};
 use barnabas_replica::partition::Partition;
 
@@ -66,7 +65,7 @@ impl Positions {
                     .image()
                     .topics
                     .topic_id(&topic.name)
-                    .unwrap_or(topic.topic_id);
+                    .unwrap_or_else(|| topic.topic_id.into());
                 let partitions = topic.partitions.iter().map(|it| (id, it.partition_index));
                 partitions.for_each(|it| self.used_commit(it, &commit.group_id, client_of(ctx)));
             }

@@ -6,7 +6,9 @@ use std::collections::HashMap;
 use kafka_protocol::messages::offset_delete_response::{
     OffsetDeleteResponsePartition, OffsetDeleteResponseTopic,
 };
-use kafka_protocol::messages::{OffsetDeleteRequest, OffsetDeleteResponse, OffsetFetchResponse};
+use kafka_protocol::messages::{
+    OffsetDeleteRequest, OffsetDeleteResponse, OffsetFetchRequest, OffsetFetchResponse,
+};
 use kafka_protocol::protocol::StrBytes;
 
 use super::injection::{
@@ -16,30 +18,29 @@ use super::selection::Field::{Group, Partition, Topic};
 use super::selection::{Part, PartKinds};
 use crate::context::RequestContext;
 use crate::serve::Refuse;
-use barnabas_protocol::newer::offsets::{OffsetFetchRequest, OffsetFetchRequestTopic};
 
 impl Injectable for OffsetFetchRequest {
     const PARTS: PartKinds = &[&[Group, Topic, Partition]];
 
     fn retain_parts(&mut self, ctx: &RequestContext, keep: Keep<'_>) {
-        let mut retain = |group: &str, topics: &mut Option<Vec<OffsetFetchRequestTopic>>| {
-            let above = Part::of_group(group);
-            match topics {
-                Some(topics) if !topics.is_empty() => {
-                    topics.retain_mut(|topic| {
-                        let part = topic_part(ctx, &above, topic.topic_id.into(), &topic.name);
-                        retain_partitions(part, &mut topic.partition_indexes, |it| *it, keep)
-                    });
-                    !topics.is_empty()
-                }
-                Some(_) | None => keep(above),
-            }
-        };
         match ctx.version {
-            ..8 => drop(retain(&self.group_id, &mut self.topics)),
-            8.. => self
-                .groups
-                .retain_mut(|it| retain(&it.group_id, &mut it.topics)),
+            ..8 => {
+                retain_topics(
+                    &self.group_id,
+                    &mut self.topics,
+                    keep,
+                    |group, topic, keep| {
+                        let part = group.with_topic(&topic.name);
+                        retain_partitions(part, &mut topic.partition_indexes, |it| *it, keep)
+                    },
+                );
+            }
+            8.. => self.groups.retain_mut(|it| {
+                retain_topics(&it.group_id, &mut it.topics, keep, |group, topic, keep| {
+                    let part = topic_part(ctx, group, topic.topic_id, &topic.name);
+                    retain_partitions(part, &mut topic.partition_indexes, |it| *it, keep)
+                })
+            }),
         }
     }
 
@@ -89,6 +90,24 @@ impl Injectable for OffsetFetchRequest {
             }
         };
         Injection::Partly(self, Box::new(amend))
+    }
+}
+
+/// Keeps those topics of one group in an OffsetFetch for which `retain` returns true, and returns
+/// whether anything is left. A group that lists no topics is a part of its own.
+fn retain_topics<T>(
+    group: &str,
+    topics: &mut Option<Vec<T>>,
+    keep: Keep<'_>,
+    retain: impl Fn(&Part, &mut T, Keep<'_>) -> bool,
+) -> bool {
+    let group = Part::of_group(group);
+    match topics {
+        Some(topics) if !topics.is_empty() => {
+            topics.retain_mut(|topic| retain(&group, topic, keep));
+            !topics.is_empty()
+        }
+        Some(_) | None => keep(group),
     }
 }
 

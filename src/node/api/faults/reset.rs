@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use futures_util::FutureExt;
 use futures_util::future::{BoxFuture, Shared};
+use kafka_protocol::messages::{OffsetCommitRequest, TxnOffsetCommitRequest};
 use parking_lot::Mutex;
 use tokio::sync::watch;
 
@@ -14,7 +15,6 @@ use crate::boxed_response::BoxedResponse;
 use crate::state::cleared::ClearedRecords;
 use barnabas_metadata::image::MetadataImage;
 use barnabas_protocol::fetch::FetchResponseFrame;
-use barnabas_protocol::newer::offsets::{OffsetCommitRequest, TxnOffsetCommitRequest};
 use barnabas_protocol::share_fetch_frame::ShareFetchFrame;
 
 /// The APIs that write records, or change a transaction.
@@ -87,7 +87,8 @@ impl Resets {
                     .into_iter()
                     .flat_map(|it| &mut it.topics)
                 {
-                    let id = image.topics.topic_id(&topic.name).unwrap_or(topic.topic_id);
+                    let by_name = image.topics.topic_id(&topic.name);
+                    let id = by_name.unwrap_or_else(|| topic.topic_id.into());
                     for it in &mut topic.partitions {
                         let offset = self
                             .cleared

@@ -8,7 +8,7 @@ use kafka_protocol::messages::alter_share_group_offsets_response::{
 use kafka_protocol::messages::delete_share_group_offsets_response::DeleteShareGroupOffsetsResponseTopic as DeletedTopic;
 use kafka_protocol::messages::{
     AlterShareGroupOffsetsRequest, AlterShareGroupOffsetsResponse, DeleteShareGroupOffsetsRequest,
-    DeleteShareGroupOffsetsResponse,
+    DeleteShareGroupOffsetsResponse, DescribeShareGroupOffsetsRequest,
 };
 
 use super::injection::{
@@ -19,7 +19,6 @@ use super::selection::{Part, PartKinds};
 use crate::context::RequestContext;
 use crate::serve::Refuse;
 use crate::text::error_message;
-use barnabas_protocol::newer::share_offsets::DescribeShareGroupOffsetsRequest;
 
 impl Injectable for DescribeShareGroupOffsetsRequest {
     const PARTS: PartKinds = &[&[Group]];

@@ -19,6 +19,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use futures_util::future::join_all;
+use kafka_protocol::messages::delete_groups_response::DeletableGroupResult;
 use kafka_protocol::messages::describe_groups_response::{
     DescribedGroup as GroupDescription, DescribedGroupMember,
 };
@@ -27,9 +28,10 @@ use kafka_protocol::messages::leave_group_request::MemberIdentity;
 use kafka_protocol::messages::leave_group_response::MemberResponse;
 use kafka_protocol::messages::list_groups_response::ListedGroup as GroupListing;
 use kafka_protocol::messages::{
-    DescribeGroupsRequest, DescribeGroupsResponse, GroupId, HeartbeatRequest, HeartbeatResponse,
-    JoinGroupRequest, JoinGroupResponse, LeaveGroupRequest, LeaveGroupResponse, ListGroupsRequest,
-    ListGroupsResponse, SyncGroupRequest, SyncGroupResponse,
+    DeleteGroupsRequest, DeleteGroupsResponse, DescribeGroupsRequest, DescribeGroupsResponse,
+    GroupId, HeartbeatRequest, HeartbeatResponse, JoinGroupRequest, JoinGroupResponse,
+    LeaveGroupRequest, LeaveGroupResponse, ListGroupsRequest, ListGroupsResponse, SyncGroupRequest,
+    SyncGroupResponse,
 };
 use kafka_protocol::protocol::StrBytes;
 
@@ -41,9 +43,6 @@ use barnabas_coordinator::group::requests::{
     JoinResult, LeaveGroup, LeavingMember, ListGroups, SyncGroup, SyncResult,
 };
 use barnabas_protocol::error::{ErrorCode, Refusal};
-use barnabas_protocol::newer::delete_groups::{
-    DeletableGroupResult, DeleteGroupsRequest, DeleteGroupsResponse,
-};
 use barnabas_security::acl::{Operation, Resource};
 use barnabas_security::audit::Change;
 
@@ -376,10 +375,7 @@ impl Refuse for DeleteGroupsRequest {
     fn refuse(&self, _version: i16, refusal: &Refusal) -> DeleteGroupsResponse {
         let groups = distinct_groups(&self.groups_names).into_iter();
         let results = groups.map(|group| deletion_result(group, Err(refusal.code)));
-        DeleteGroupsResponse {
-            results: results.collect(),
-            ..Default::default()
-        }
+        DeleteGroupsResponse::default().with_results(results.collect())
     }
 }
 
@@ -411,11 +407,7 @@ pub(crate) async fn delete(
     let deleted = groups.into_iter().zip(deleted);
     let deleted = deleted.map(|(group, result)| deletion_result(group, result.and_then(|it| it)));
     let results = deleted.chain(refused).collect();
-    Ok(DeleteGroupsResponse {
-        results,
-        ..Default::default()
-    }
-    .into())
+    Ok(DeleteGroupsResponse::default().with_results(results).into())
 }
 
 /// Removes duplicates from a list of groups, so that each has one result.
@@ -426,9 +418,7 @@ pub(super) fn distinct_groups(groups: &[GroupId]) -> Vec<GroupId> {
 }
 
 fn deletion_result(group: GroupId, deleted: Result<(), ErrorCode>) -> DeletableGroupResult {
-    DeletableGroupResult {
-        group_id: group,
-        error_code: deleted.err().map_or(0, ErrorCode::code),
-        error_message: None,
-    }
+    DeletableGroupResult::default()
+        .with_group_id(group)
+        .with_error_code(deleted.err().map_or(0, ErrorCode::code))
 }

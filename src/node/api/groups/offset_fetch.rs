@@ -6,12 +6,15 @@
 use std::collections::HashMap;
 use std::sync::Arc;
 
-use kafka_protocol::messages::OffsetFetchResponse;
+use kafka_protocol::messages::offset_fetch_request::{
+    OffsetFetchRequestTopic, OffsetFetchRequestTopics,
+};
 use kafka_protocol::messages::offset_fetch_response::{
     OffsetFetchResponseGroup, OffsetFetchResponsePartition, OffsetFetchResponsePartitions,
     OffsetFetchResponseTopic, OffsetFetchResponseTopics,
 };
-use kafka_protocol::protocol::Encodable;
+use kafka_protocol::messages::{OffsetFetchRequest, OffsetFetchResponse};
+use kafka_protocol::protocol::{Encodable, StrBytes};
 
 use super::offsets::TopicsBy;
 use crate::context::RequestContext;
@@ -23,7 +26,6 @@ use barnabas_coordinator::group::requests::{
     FetchOffsets, FetchedOffset, FetchedTopic, RequestedTopic,
 };
 use barnabas_protocol::error::{ErrorCode, Refusal};
-use barnabas_protocol::newer::offsets::{OffsetFetchRequest, OffsetFetchRequestTopic};
 use barnabas_security::acl::{Operation, Resource};
 
 fn carries_many_groups(version: i16) -> bool {
@@ -41,9 +43,37 @@ fn carries_leader_epoch(version: i16) -> bool {
 /// One group of a request, in the same form for all versions.
 struct RequestedGroup<'a> {
     group: &'a str,
-    member: Option<&'a Arc<str>>,
+    member: Option<&'a StrBytes>,
     epoch: i32,
-    topics: Option<&'a [OffsetFetchRequestTopic]>,
+    /// `None` stands for all topics.
+    topics: Option<Vec<RequestedPartitions<'a>>>,
+}
+
+/// The partitions of one topic in a request, in the same form for all versions.
+struct RequestedPartitions<'a> {
+    name: &'a StrBytes,
+    topic_id: TopicId,
+    indexes: &'a [i32],
+}
+
+impl<'a> From<&'a OffsetFetchRequestTopic> for RequestedPartitions<'a> {
+    fn from(topic: &'a OffsetFetchRequestTopic) -> Self {
+        Self {
+            name: &topic.name,
+            topic_id: TopicId::ZERO,
+            indexes: &topic.partition_indexes,
+        }
+    }
+}
+
+impl<'a> From<&'a OffsetFetchRequestTopics> for RequestedPartitions<'a> {
+    fn from(topic: &'a OffsetFetchRequestTopics) -> Self {
+        Self {
+            name: &topic.name,
+            topic_id: topic.topic_id.into(),
+            indexes: &topic.partition_indexes,
+        }
+    }
 }
 
 /// The result for one group: its committed offsets by topic, and an error for the whole group.
@@ -118,7 +148,10 @@ fn requested_groups(request: &OffsetFetchRequest, version: i16) -> Vec<Requested
             group: &group.group_id,
             member: group.member_id.as_ref(),
             epoch: group.member_epoch,
-            topics: group.topics.as_deref(),
+            topics: group
+                .topics
+                .as_ref()
+                .map(|topics| topics.iter().map(Into::into).collect()),
         });
         return groups.collect();
     }
@@ -126,7 +159,10 @@ fn requested_groups(request: &OffsetFetchRequest, version: i16) -> Vec<Requested
         group: &request.group_id,
         member: None,
         epoch: -1,
-        topics: request.topics.as_deref(),
+        topics: request
+            .topics
+            .as_ref()
+            .map(|topics| topics.iter().map(Into::into).collect()),
     }]
 }
 
@@ -139,12 +175,12 @@ async fn fetch_group_offsets(
     let topics_by = TopicsBy::id_from_version(10, ctx);
     let mut topics = Vec::new();
     let mut refused = Vec::new();
-    for topic in requested.topics.into_iter().flatten() {
-        match topics_by.authorized_topic(ctx, Operation::Describe, (&topic.name, topic.topic_id)) {
+    for topic in requested.topics.iter().flatten() {
+        match topics_by.authorized_topic(ctx, Operation::Describe, (topic.name, topic.topic_id)) {
             Ok(found) => topics.push(RequestedTopic {
-                name: found.map_or_else(|| to_arc_str(&topic.name), |it| it.name.clone()),
+                name: found.map_or_else(|| to_arc_str(topic.name), |it| it.name.clone()),
                 id: found.map_or(TopicId::ZERO, |it| it.id),
-                partitions: topic.partition_indexes.clone(),
+                partitions: topic.indexes.to_vec(),
             }),
             Err(code) => refused.push(refused_topic(topic, code)),
         }
@@ -152,7 +188,7 @@ async fn fetch_group_offsets(
     let is_for_all = requested.topics.is_none();
     let group_request = FetchOffsets {
         group: requested.group.into(),
-        member: requested.member.cloned(),
+        member: requested.member.map(to_arc_str),
         epoch: requested.epoch,
         topics: (!is_for_all).then_some(topics),
         require_stable,
@@ -178,10 +214,10 @@ async fn fetch_group_offsets(
         .collect())
 }
 
-fn refused_topic(topic: &OffsetFetchRequestTopic, code: ErrorCode) -> (TopicId, FetchedTopic) {
-    let partitions = topic.partition_indexes.iter();
+fn refused_topic(topic: &RequestedPartitions<'_>, code: ErrorCode) -> (TopicId, FetchedTopic) {
+    let partitions = topic.indexes.iter();
     let refused = FetchedTopic {
-        name: to_arc_str(&topic.name),
+        name: to_arc_str(topic.name),
         partitions: partitions.map(|index| (*index, Err(code))).collect(),
     };
     (topic.topic_id, refused)
@@ -196,7 +232,7 @@ fn refused_group_offsets(
     if carries_group_error(version) {
         return (Vec::new(), code);
     }
-    let topics = requested.topics.into_iter().flatten();
+    let topics = requested.topics.iter().flatten();
     let refused = topics.map(|topic| refused_topic(topic, code));
     (refused.collect(), ErrorCode::None)
 }

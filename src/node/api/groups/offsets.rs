@@ -7,13 +7,18 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use kafka_protocol::messages::offset_commit_request::{
+    OffsetCommitRequestPartition, OffsetCommitRequestTopic,
+};
 use kafka_protocol::messages::offset_commit_response::{
     OffsetCommitResponsePartition, OffsetCommitResponseTopic,
 };
 use kafka_protocol::messages::offset_delete_response::{
     OffsetDeleteResponsePartition, OffsetDeleteResponseTopic,
 };
-use kafka_protocol::messages::{OffsetCommitResponse, OffsetDeleteRequest, OffsetDeleteResponse};
+use kafka_protocol::messages::{
+    OffsetCommitRequest, OffsetCommitResponse, OffsetDeleteRequest, OffsetDeleteResponse,
+};
 
 use crate::context::RequestContext;
 use crate::serve::{Refuse, Reply};
@@ -27,9 +32,6 @@ use barnabas_coordinator::lost_tails::LostTails;
 use barnabas_metadata::image::topics::Topic;
 use barnabas_os::{clock, memory};
 use barnabas_protocol::error::{ErrorCode, Refusal};
-use barnabas_protocol::newer::offsets::{
-    OffsetCommitRequest, OffsetCommitRequestPartition, OffsetCommitRequestTopic,
-};
 use barnabas_security::acl::{Operation, Resource};
 use barnabas_security::audit::Change;
 
@@ -67,11 +69,11 @@ pub(crate) async fn commit(
 fn log_reset(ctx: &RequestContext, request: &OffsetCommitRequest, codes: &[Vec<ErrorCode>]) {
     let mut changes = Vec::new();
     for (topic, codes) in request.topics.iter().zip(codes) {
-        let by_id = ctx.image().topics.topic_by_id(topic.topic_id);
+        let by_id = ctx.image().topics.topic_by_id(topic.topic_id.into());
         let name = by_id.map_or(topic.name.as_str(), |it| &it.name);
         for (partition, code) in topic.partitions.iter().zip(codes) {
             if *code == ErrorCode::None {
-                let change = Change::new("reset an offset of a group", &request.group_id)
+                let change = Change::new("reset an offset of a group", request.group_id.as_str())
                     .with_key(format_args!("{name}-{}", partition.partition_index))
                     .with_new(Some(partition.committed_offset));
                 changes.push(change);
@@ -162,7 +164,8 @@ fn select_known_topics(
     let mut positions = Vec::new();
     let mut known = Vec::new();
     for (at, topic) in topics.iter().enumerate() {
-        let found = topics_by.authorized_topic(ctx, Operation::Read, (&topic.name, topic.topic_id));
+        let found =
+            topics_by.authorized_topic(ctx, Operation::Read, (&topic.name, topic.topic_id.into()));
         let code = found.err().unwrap_or(ErrorCode::UnknownTopicOrPartition);
         codes.push(vec![code; topic.partitions.len()]);
         let Ok(Some(found)) = found else {
@@ -197,7 +200,11 @@ fn to_committed_partition(
         partition: partition.partition_index,
         offset: partition.committed_offset,
         leader_epoch: partition.committed_leader_epoch,
-        metadata: partition.committed_metadata.clone().unwrap_or_default(),
+        metadata: partition
+            .committed_metadata
+            .as_ref()
+            .map(to_arc_str)
+            .unwrap_or_default(),
     }
 }
 
@@ -208,10 +215,10 @@ async fn commit_to_group(
     producer: Option<Producer>,
 ) -> Result<Vec<Vec<Result<(), ErrorCode>>>, ErrorCode> {
     let mut group_request = CommitOffsets {
-        group: request.group_id.clone(),
+        group: to_arc_str(&request.group_id),
         generation: request.generation_id_or_member_epoch,
-        member: request.member_id.clone(),
-        instance: request.group_instance_id.clone(),
+        member: to_arc_str(&request.member_id),
+        instance: request.group_instance_id.as_ref().map(to_arc_str),
         retention_ms: Some(request.retention_time_ms).filter(|ms| *ms != NOT_GIVEN),
         supports_member_epochs: ctx.version >= 9 || producer.is_some(),
         producer,
@@ -289,7 +296,7 @@ fn commit_response(
         });
         OffsetCommitResponseTopic::default()
             .with_name(topic.name.clone())
-            .with_topic_id(topic.topic_id.into())
+            .with_topic_id(topic.topic_id)
             .with_partitions(partitions.collect())
     });
     OffsetCommitResponse::default().with_topics(topics.collect())

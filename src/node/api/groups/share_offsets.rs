@@ -11,15 +11,25 @@ use kafka_protocol::messages::alter_share_group_offsets_response::{
     AlterShareGroupOffsetsResponseTopic as AlteredTopic,
 };
 use kafka_protocol::messages::delete_share_group_offsets_response::DeleteShareGroupOffsetsResponseTopic as DeletedTopic;
+use kafka_protocol::messages::describe_share_group_offsets_request::{
+    DescribeShareGroupOffsetsRequestGroup as RequestedGroup,
+    DescribeShareGroupOffsetsRequestTopic as RequestedTopic,
+};
+use kafka_protocol::messages::describe_share_group_offsets_response::{
+    DescribeShareGroupOffsetsResponseGroup as DescribedGroup,
+    DescribeShareGroupOffsetsResponsePartition as DescribedPartition,
+    DescribeShareGroupOffsetsResponseTopic as DescribedTopic,
+};
 use kafka_protocol::messages::{
     AlterShareGroupOffsetsRequest, AlterShareGroupOffsetsResponse, DeleteShareGroupOffsetsRequest,
-    DeleteShareGroupOffsetsResponse, TopicName,
+    DeleteShareGroupOffsetsResponse, DescribeShareGroupOffsetsRequest,
+    DescribeShareGroupOffsetsResponse, TopicName,
 };
 
 use super::share::check_enabled;
 use crate::context::RequestContext;
 use crate::serve::{Refuse, Reply};
-use crate::text::{error_message, to_arc_str};
+use crate::text::{error_message, specific_error_message, to_arc_str, topic_name};
 use barnabas_base::TopicId;
 use barnabas_coordinator::group::modern::assignment::Assignment;
 use barnabas_coordinator::group::requests::{
@@ -30,13 +40,6 @@ use barnabas_coordinator::share_settings::check_id_length;
 use barnabas_coordinator::share_state::requests::NO_START_OFFSET;
 use barnabas_metadata::image::topics::Topic;
 use barnabas_protocol::error::{ErrorCode, Refusal};
-use barnabas_protocol::newer::share_offsets::{
-    DescribeShareGroupOffsetsRequest, DescribeShareGroupOffsetsRequestGroup as RequestedGroup,
-    DescribeShareGroupOffsetsRequestTopic as RequestedTopic, DescribeShareGroupOffsetsResponse,
-    DescribeShareGroupOffsetsResponseGroup as DescribedGroup,
-    DescribeShareGroupOffsetsResponsePartition as DescribedPartition,
-    DescribeShareGroupOffsetsResponseTopic as DescribedTopic,
-};
 use barnabas_security::acl::{Operation, Resource};
 use barnabas_security::audit::Change;
 
@@ -45,20 +48,15 @@ impl Refuse for DescribeShareGroupOffsetsRequest {
 
     fn refuse(&self, _version: i16, refusal: &Refusal) -> Self::Response {
         let groups = self.groups.iter().map(|it| refused_group(it, refusal));
-        DescribeShareGroupOffsetsResponse {
-            groups: groups.collect(),
-            ..Default::default()
-        }
+        DescribeShareGroupOffsetsResponse::default().with_groups(groups.collect())
     }
 }
 
 fn refused_group(group: &RequestedGroup, refusal: &Refusal) -> DescribedGroup {
-    DescribedGroup {
-        group_id: group.group_id.clone(),
-        topics: Vec::new(),
-        error_code: refusal.code.code(),
-        error_message: refusal.message.as_deref().map(str::to_owned),
-    }
+    DescribedGroup::default()
+        .with_group_id(group.group_id.clone())
+        .with_error_code(refusal.code.code())
+        .with_error_message(specific_error_message(refusal))
 }
 
 /// Returns start offsets and lags. Any broker can do that for named partitions.
@@ -104,27 +102,21 @@ pub(crate) async fn describe(
                     .get(&(group.group_id.as_str(), id.ok()?, index))
                     .copied()
             };
-            DescribedTopic {
-                topic_id: id.unwrap_or(TopicId::ZERO),
-                partitions: Vec::from_iter(
+            DescribedTopic::default()
+                .with_topic_id(id.unwrap_or(TopicId::ZERO).into())
+                .with_partitions(Vec::from_iter(
                     topic
                         .partitions
                         .iter()
                         .map(|at| described_partition(*at, id, progress(*at))),
-                ),
-                topic_name: topic.topic_name,
-            }
+                ))
+                .with_topic_name(topic.topic_name)
         });
-        DescribedGroup {
-            group_id: group.group_id.clone(),
-            topics: topics.collect(),
-            ..Default::default()
-        }
+        DescribedGroup::default()
+            .with_group_id(group.group_id.clone())
+            .with_topics(topics.collect())
     });
-    let response = DescribeShareGroupOffsetsResponse {
-        groups: groups.collect(),
-        throttle_time_ms: 0,
-    };
+    let response = DescribeShareGroupOffsetsResponse::default().with_groups(groups.collect());
     Ok(response.into())
 }
 
@@ -156,10 +148,9 @@ async fn select(
     let listed = listed.map_err(|code| Refusal::new(code, code.message()))?;
     let visible = listed.into_iter().flatten().filter_map(|(id, partitions)| {
         let name = &topics.topic_by_id(id)?.name;
-        let topic = RequestedTopic {
-            topic_name: name.to_string(),
-            partitions: Vec::from_iter(partitions),
-        };
+        let topic = RequestedTopic::default()
+            .with_topic_name(topic_name(name))
+            .with_partitions(Vec::from_iter(partitions));
         ctx.visible(Resource::Topic(name))
             .then_some((Ok(id), topic))
     });
@@ -173,14 +164,13 @@ fn described_partition(
     found: Option<&Progress>,
 ) -> DescribedPartition {
     let summary = found.and_then(|it| it.summary.as_ref().ok());
-    DescribedPartition {
-        partition_index,
-        start_offset: summary.map_or(NO_START_OFFSET, |it| it.start_offset),
-        leader_epoch: summary.map_or(0, |it| it.leader_epoch.0),
-        lag: found.and_then(|it| it.lag).unwrap_or(-1),
-        error_code: access.err().map_or(0, ErrorCode::code),
-        error_message: access.err().map(|code| code.message().to_owned()),
-    }
+    DescribedPartition::default()
+        .with_partition_index(partition_index)
+        .with_start_offset(summary.map_or(NO_START_OFFSET, |it| it.start_offset))
+        .with_leader_epoch(summary.map_or(0, |it| it.leader_epoch.0))
+        .with_lag(found.and_then(|it| it.lag).unwrap_or(-1))
+        .with_error_code(access.err().map_or(0, ErrorCode::code))
+        .with_error_message(access.err().map(|code| code.message().into()))
 }
 
 /// A topic whose offsets the client may change.

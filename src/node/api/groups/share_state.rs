@@ -10,6 +10,8 @@ use futures_util::future::join_all;
 use kafka_protocol::messages::{
     DeleteShareGroupStateRequest, DeleteShareGroupStateResponse, InitializeShareGroupStateRequest,
     InitializeShareGroupStateResponse, ReadShareGroupStateRequest, ReadShareGroupStateResponse,
+    ReadShareGroupStateSummaryRequest, ReadShareGroupStateSummaryResponse,
+    WriteShareGroupStateRequest, WriteShareGroupStateResponse,
 };
 use kafka_protocol::protocol::Request;
 
@@ -21,10 +23,6 @@ use barnabas_coordinator::share_state::{
     DeleteState, InitializeState, ReadState, ReadSummary, StateCall, WriteState,
 };
 use barnabas_protocol::error::Refusal;
-use barnabas_protocol::newer::share_state::{
-    ReadShareGroupStateSummaryRequest, ReadShareGroupStateSummaryResponse,
-    WriteShareGroupStateRequest, WriteShareGroupStateResponse,
-};
 use barnabas_security::acl::{Operation, Resource};
 
 /// The most share partitions of a request that wait for their coordinators at once.

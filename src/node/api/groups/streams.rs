@@ -8,7 +8,10 @@
 use std::collections::HashSet;
 use std::sync::Arc;
 
-use kafka_protocol::messages::GroupId;
+use kafka_protocol::messages::{
+    GroupId, StreamsGroupTopologyDescriptionUpdateRequest,
+    StreamsGroupTopologyDescriptionUpdateResponse,
+};
 
 use super::classic::distinct_groups;
 use super::described::describe_groups;
@@ -25,8 +28,7 @@ use barnabas_protocol::error::{ErrorCode, Refusal};
 use barnabas_protocol::newer::streams::Topology;
 use barnabas_protocol::newer::streams_describe::{
     DESCRIPTION_NOT_STORED, DescribedGroup, StreamsGroupDescribeRequest,
-    StreamsGroupDescribeResponse, StreamsGroupTopologyDescriptionUpdateRequest,
-    StreamsGroupTopologyDescriptionUpdateResponse,
+    StreamsGroupDescribeResponse,
 };
 use barnabas_protocol::newer::streams_heartbeat::{
     StatusCode, StreamsGroupHeartbeatRequest, StreamsGroupHeartbeatResponse,
@@ -193,11 +195,9 @@ impl Refuse for StreamsGroupTopologyDescriptionUpdateRequest {
     type Response = StreamsGroupTopologyDescriptionUpdateResponse;
 
     fn refuse(&self, _version: i16, refusal: &Refusal) -> Self::Response {
-        StreamsGroupTopologyDescriptionUpdateResponse {
-            error_code: refusal.code.code(),
-            error_message: message_of(refusal),
-            ..Default::default()
-        }
+        StreamsGroupTopologyDescriptionUpdateResponse::default()
+            .with_error_code(refusal.code.code())
+            .with_error_message(message_of(refusal).map(Into::into))
     }
 }
 

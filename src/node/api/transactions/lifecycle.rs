@@ -21,7 +21,7 @@ use kafka_protocol::messages::write_txn_markers_response::{
 };
 use kafka_protocol::messages::{
     AddOffsetsToTxnRequest, AddOffsetsToTxnResponse, AddPartitionsToTxnRequest,
-    AddPartitionsToTxnResponse, EndTxnRequest, EndTxnResponse,
+    AddPartitionsToTxnResponse, EndTxnRequest, EndTxnResponse, WriteTxnMarkersResponse,
 };
 
 use super::producers::{fencing_code, producer_epoch};
@@ -34,7 +34,7 @@ use barnabas_coordinator::txn::requests::{AddMode, AddPartitions, EndTransaction
 use barnabas_metadata::names::GROUP_METADATA_TOPIC;
 use barnabas_metadata::own_topics::is_coordinator_topic;
 use barnabas_protocol::error::{ErrorCode, Refusal};
-use barnabas_protocol::newer::txn_markers::{WriteTxnMarkersRequest, WriteTxnMarkersResponse};
+use barnabas_protocol::newer::txn_markers::WriteTxnMarkersRequest;
 use barnabas_protocol::tags;
 use barnabas_security::acl::{Operation, Resource};
 use barnabas_security::audit::Change;
@@ -271,7 +271,6 @@ pub(crate) async fn write_markers(
         let findings = Box::pin(ctx.broker.transactions.findings(&request.inquiry)).await;
         let mut response = WriteTxnMarkersResponse::default();
         response
-            .0
             .unknown_tagged_fields
             .insert(tags::FINDINGS, tags::encode(&findings));
         return Ok(response.into());
@@ -382,6 +381,5 @@ fn markers_response(
             .with_producer_id(id.into())
             .with_topics(topics)
     });
-    let response = kafka_protocol::messages::WriteTxnMarkersResponse::default();
-    WriteTxnMarkersResponse(response.with_markers(markers.collect()))
+    WriteTxnMarkersResponse::default().with_markers(markers.collect())
 }

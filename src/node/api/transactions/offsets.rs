@@ -7,6 +7,16 @@
 
 use std::sync::Arc;
 
+use kafka_protocol::messages::offset_commit_request::{
+    OffsetCommitRequestPartition, OffsetCommitRequestTopic,
+};
+use kafka_protocol::messages::txn_offset_commit_response::{
+    TxnOffsetCommitResponsePartition, TxnOffsetCommitResponseTopic,
+};
+use kafka_protocol::messages::{
+    OffsetCommitRequest, TxnOffsetCommitRequest, TxnOffsetCommitResponse,
+};
+
 use super::producers::producer_epoch;
 use super::verification::{ProducerProtocol, WritingTransaction};
 use crate::context::RequestContext;
@@ -16,11 +26,6 @@ use barnabas_coordinator::entry::Producer;
 use barnabas_coordinator::shards;
 use barnabas_metadata::names::GROUP_METADATA_TOPIC;
 use barnabas_protocol::error::{ErrorCode, Refusal};
-use barnabas_protocol::newer::offsets::{
-    OffsetCommitRequest, OffsetCommitRequestPartition, OffsetCommitRequestTopic,
-    TxnOffsetCommitRequest, TxnOffsetCommitResponse, TxnOffsetCommitResponsePartition,
-    TxnOffsetCommitResponseTopic,
-};
 use barnabas_security::acl::{Operation, Resource};
 
 impl Refuse for TxnOffsetCommitRequest {
@@ -63,7 +68,7 @@ async fn verified_producer(
     let index = shards::partition_in(ctx.image(), GROUP_METADATA_TOPIC, &request.group_id);
     let partition = index.and_then(|index| ctx.hosted_partition(GROUP_METADATA_TOPIC, index).ok());
     let partition = partition.ok_or(ErrorCode::NotCoordinator)?;
-    let producer = producer_epoch(request.producer_id.into(), request.producer_epoch);
+    let producer = producer_epoch(request.producer_id, request.producer_epoch);
     if producer.id.0 < 0 {
         return Err(ErrorCode::InvalidProducerIdMapping);
     }
@@ -95,29 +100,24 @@ async fn verified_producer(
 
 fn as_offset_commit(request: &TxnOffsetCommitRequest) -> OffsetCommitRequest {
     let topics = request.topics.iter().map(|topic| {
-        let partitions = topic
-            .partitions
-            .iter()
-            .map(|it| OffsetCommitRequestPartition {
-                partition_index: it.partition_index,
-                committed_offset: it.committed_offset,
-                committed_leader_epoch: it.committed_leader_epoch,
-                committed_metadata: it.committed_metadata.clone(),
-            });
-        OffsetCommitRequestTopic {
-            name: topic.name.clone(),
-            topic_id: topic.topic_id,
-            partitions: partitions.collect(),
-        }
+        let partitions = topic.partitions.iter().map(|it| {
+            OffsetCommitRequestPartition::default()
+                .with_partition_index(it.partition_index)
+                .with_committed_offset(it.committed_offset)
+                .with_committed_leader_epoch(it.committed_leader_epoch)
+                .with_committed_metadata(it.committed_metadata.clone())
+        });
+        OffsetCommitRequestTopic::default()
+            .with_name(topic.name.clone())
+            .with_topic_id(topic.topic_id)
+            .with_partitions(partitions.collect())
     });
-    OffsetCommitRequest {
-        group_id: request.group_id.clone(),
-        generation_id_or_member_epoch: request.generation_id_or_member_epoch,
-        member_id: request.member_id.clone(),
-        group_instance_id: request.group_instance_id.clone(),
-        topics: topics.collect(),
-        ..Default::default()
-    }
+    OffsetCommitRequest::default()
+        .with_group_id(request.group_id.clone())
+        .with_generation_id_or_member_epoch(request.generation_id_or_member_epoch)
+        .with_member_id(request.member_id.clone())
+        .with_group_instance_id(request.group_instance_id.clone())
+        .with_topics(topics.collect())
 }
 
 fn response(
@@ -126,18 +126,15 @@ fn response(
 ) -> TxnOffsetCommitResponse {
     let topics = request.topics.iter().enumerate().map(|(at, topic)| {
         let partitions = topic.partitions.iter().enumerate();
-        let partitions = partitions.map(|(nth, it)| TxnOffsetCommitResponsePartition {
-            partition_index: it.partition_index,
-            error_code: code(at, nth).code(),
+        let partitions = partitions.map(|(nth, it)| {
+            TxnOffsetCommitResponsePartition::default()
+                .with_partition_index(it.partition_index)
+                .with_error_code(code(at, nth).code())
         });
-        TxnOffsetCommitResponseTopic {
-            name: topic.name.clone(),
-            topic_id: topic.topic_id,
-            partitions: partitions.collect(),
-        }
+        TxnOffsetCommitResponseTopic::default()
+            .with_name(topic.name.clone())
+            .with_topic_id(topic.topic_id)
+            .with_partitions(partitions.collect())
     });
-    TxnOffsetCommitResponse {
-        topics: topics.collect(),
-        ..Default::default()
-    }
+    TxnOffsetCommitResponse::default().with_topics(topics.collect())
 }
