@@ -2,8 +2,8 @@
 //! leader of a partition.
 //!
 //! The leader does not check membership, but serves a partition only after a member of the group
-//! was assigned to it. `kafka-protocol` has version 1 of ShareFetch and ShareAcknowledge, so the
-//! fields of version 2 are inserted into its bytes and removed from them.
+//! was assigned to it. ShareFetch and ShareAcknowledge are encoded in version 1, and the fields of
+//! version 2 are inserted into these bytes and removed from them.
 
 use std::io;
 use std::ops::RangeInclusive;

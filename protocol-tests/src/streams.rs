@@ -1,4 +1,4 @@
-//! A member of a streams group (KIP-1071) of raw requests, which `kafka-protocol` lacks.
+//! A member of a streams group (KIP-1071) of raw requests.
 
 use crate::wire::Connection;
 

@@ -161,7 +161,7 @@ impl Connection {
         (header.expect("a response header").correlation_id, response)
     }
 
-    /// Sends the body of a flexible request that `kafka-protocol` lacks, and returns that of the response.
+    /// Sends the body of a flexible request, and returns that of the response.
     pub fn call_flexible(&mut self, key: i16, version: i16, body: &[u8]) -> io::Result<Vec<u8>> {
         self.send(&raw_frame(key, version, true, body))?;
         let frame = self.receive()?.ok_or(ErrorKind::UnexpectedEof)?;

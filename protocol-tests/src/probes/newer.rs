@@ -1,4 +1,5 @@
-//! The versions of requests and responses that Apache Kafka 4.4 has and `kafka-protocol` lacks.
+//! The versions of requests and responses that Apache Kafka has added after 4.1. They are checked
+//! with bytes and layouts from Kafka 4.4, and not with `kafka-protocol`, which the broker uses too.
 
 use super::layout::Layouts;
 use super::template::hex;
@@ -42,11 +43,16 @@ pub fn requests() -> Vec<(i16, i16, Vec<u8>)> {
     VERSIONS.iter().flat_map(of_api).collect()
 }
 
-/// Decodes a response with its header. Returns nothing if `kafka-protocol` has its version.
+/// Whether this version of an API was added after Kafka 4.1.
+pub fn is_newer(key: i16, version: i16) -> bool {
+    VERSIONS.iter().any(|it| (it.1, it.2) == (key, version))
+}
+
+/// Decodes a response with its header. Returns nothing if Kafka 4.1 has its version.
 pub fn check_response(key: i16, version: i16, frame: &[u8]) -> Option<Result<(), String>> {
     thread_local!(static LAYOUTS: Layouts = Layouts::load());
-    let is_newer = VERSIONS.iter().any(|it| (it.1, it.2) == (key, version));
-    is_newer.then(|| LAYOUTS.with(|it| it.decode(key, version.into(), frame).map(drop)))
+    is_newer(key, version)
+        .then(|| LAYOUTS.with(|it| it.decode(key, version.into(), frame).map(drop)))
 }
 
 /// Sends the requests of a version, and fails unless each gets a response that can be decoded.

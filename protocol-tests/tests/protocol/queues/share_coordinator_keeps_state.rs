@@ -180,6 +180,8 @@ impl Recorder {
     fn call<R: Request<Response: std::fmt::Debug>>(&mut self, step: &str, request: &R) {
         let response = format!("{:?}", self.client.call(0, request));
         let response = response.replace(", unknown_tagged_fields: {}", "");
+        // Version 0 does not have this field.
+        let response = response.replace(", delivery_complete_count: -1", "");
         let response = response.replace(&self.topic_id.to_string(), "ID");
         self.transcript.push(step, response);
     }

@@ -143,7 +143,7 @@ fn write(client: &mut Connection, (topic, index): (&str, i32), offset: i64, valu
 fn look_up(client: &mut Connection, steps: &mut Transcript, state: &str, times: &[i64]) {
     for time in times {
         let request = list_offsets(SMALL.name, 0, *time).with_timeout_ms(60_000);
-        // `kafka-protocol` lacks version 11, which has the fields of version 10.
+        // Version 11 has the fields of version 10.
         let mut bytes = frame(10, 0, &request);
         bytes[7] = 11;
         client.send(&bytes).unwrap();

@@ -26,7 +26,7 @@ fn add_request<R: Request + 'static>(
     build_request: impl Fn(i16) -> R + 'static,
 ) {
     let ask = move |client: &mut Connection, version: i16| {
-        if version > R::VERSIONS.max {
+        if newer::is_newer(R::KEY, version) {
             return newer::check_version(client, R::KEY, version);
         }
         client.call(version, &build_request(version));

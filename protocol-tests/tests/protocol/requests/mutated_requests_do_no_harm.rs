@@ -384,8 +384,9 @@ fn original_requests(served: &BTreeMap<i16, (i16, i16)>) -> OriginalRequests {
     }
     for (key, version, frame, _) in recorded_requests() {
         let mut body = Bytes::from(frame);
-        // The crate does not know the APIs of streams groups, whose requests are added above.
-        let Ok(api) = ApiKey::try_from(key) else {
+        // The requests of the APIs that Kafka 4.1 lacks are added above.
+        let known = ApiKey::try_from(key).ok();
+        let Some(api) = known.filter(|_| !newer::is_newer(key, 0)) else {
             continue;
         };
         if RequestHeader::decode(&mut body, api.request_header_version(version)).is_ok() {

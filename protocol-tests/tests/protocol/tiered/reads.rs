@@ -56,7 +56,7 @@ pub(super) fn batches(response: &PartitionData) -> Vec<Bytes> {
 /// The offset, timestamp and leader epoch in the response.
 #[track_caller]
 pub(super) fn look_up(client: &mut Connection, request: &ListOffsetsRequest) -> (i64, i64, i32) {
-    // Version 11 adds only the timestamp -6, and `kafka-protocol` ends with version 10.
+    // Version 11 adds only the timestamp -6, and has the fields of version 10.
     let mut bytes = frame(10, 0, &request.clone().with_timeout_ms(60_000));
     bytes[6..8].copy_from_slice(&11_i16.to_be_bytes());
     client.send(&bytes).unwrap();

@@ -571,14 +571,9 @@ fn every_api_that_changes_something_logs_its_principal() {
     administration.unregister_controller();
 
     let served = administration.client.call(3, &api_versions()).api_keys;
-    let names = served.iter().map(|it| match it.api_key {
-        // The crate does not know these APIs.
-        88 => "StreamsGroupHeartbeat".to_owned(),
-        89 => "StreamsGroupDescribe".to_owned(),
-        93 => "StreamsGroupTopologyDescriptionUpdate".to_owned(),
-        94 => "UnregisterController".to_owned(),
-        key => format!("{:?}", ApiKey::try_from(key).unwrap()),
-    });
+    let names = served
+        .iter()
+        .map(|it| format!("{:?}", ApiKey::try_from(it.api_key).unwrap()));
     let changing = names.filter(|name| {
         !ORDINARY.contains(&name.as_str()) && !READING.iter().any(|it| name.starts_with(it))
     });
