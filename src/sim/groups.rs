@@ -27,8 +27,8 @@ use barnabas_metadata::image::features::STREAMS_VERSION;
 use barnabas_os::sim;
 use barnabas_os::sim::process::Process;
 use barnabas_protocol::error::ErrorCode;
-use barnabas_protocol::newer::streams::{Subtopology, TaskIds, Topology};
-use barnabas_protocol::newer::streams_heartbeat::StreamsGroupHeartbeatRequest;
+use barnabas_protocol::messages::streams::{Subtopology, TaskIds, Topology};
+use barnabas_protocol::messages::streams_heartbeat::StreamsGroupHeartbeatRequest;
 
 const CLASSIC_GROUP: &str = "classic";
 const CONSUMER_GROUP: &str = "consumer";

@@ -15,10 +15,10 @@ use barnabas_base::TopicId;
 use barnabas_base::logging::debug;
 use barnabas_os::sim;
 use barnabas_protocol::error::ErrorCode;
-use barnabas_protocol::newer::share_acknowledge::{
+use barnabas_protocol::messages::share_acknowledge::{
     AcknowledgePartition, AcknowledgeTopic, AcknowledgementBatch, ShareAcknowledgeRequest,
 };
-use barnabas_protocol::newer::share_fetch::{
+use barnabas_protocol::messages::share_fetch::{
     ForgottenTopic, ShareFetchPartitionResponse, ShareFetchRequest,
 };
 use barnabas_protocol::records::batch::Batches;

@@ -8,10 +8,10 @@ use super::node::BROKER_PORT;
 use super::share_checks::set_option;
 use super::topics::{SHARE_GROUP, TOPIC};
 use barnabas_metadata::image::configs::{Resource, ResourceType};
-use barnabas_protocol::newer::share_acknowledge::{
+use barnabas_protocol::messages::share_acknowledge::{
     AcknowledgePartition, AcknowledgeTopic, AcknowledgementBatch, ShareAcknowledgeRequest,
 };
-use barnabas_protocol::newer::share_fetch::ShareFetchRequest;
+use barnabas_protocol::messages::share_fetch::ShareFetchRequest;
 
 const MEMBER: &str = "worker";
 const ACCEPT: i8 = 1;

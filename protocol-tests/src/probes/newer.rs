@@ -33,7 +33,7 @@ const VERSIONS: &[(&str, i16, i16)] = &[
 /// Returns the key, the version and the body of requests that Kafka's classes have serialized.
 pub fn requests() -> Vec<(i16, i16, Vec<u8>)> {
     let messages =
-        include_str!("../../../src/common/protocol/newer/testdata/kafka-4.4.0-messages.txt");
+        include_str!("../../../src/common/protocol/messages/testdata/kafka-4.4.0-messages.txt");
     let of_api = |&(name, key, version): &(&str, i16, i16)| {
         let start = format!("{name}Request {version} ");
         let row = messages.lines().find_map(|line| line.strip_prefix(&start));

@@ -22,7 +22,7 @@ use barnabas_metadata::names::GROUP_METADATA_TOPIC;
 use barnabas_os::clock;
 use barnabas_os::tasks::Tasks;
 use barnabas_protocol::error::ErrorCode;
-use barnabas_protocol::newer::txn_markers::{
+use barnabas_protocol::messages::txn_markers::{
     WritableTxnMarker, WritableTxnMarkerTopic, WriteTxnMarkersRequest,
 };
 use barnabas_replica::TransactionVerification;

@@ -21,7 +21,7 @@ use barnabas_base::logging::debug;
 use barnabas_base::{LeaderEpoch, TopicId, Uuid};
 use barnabas_metadata::record::NO_LEADER;
 use barnabas_os::shared_memory::{Page, SharedMemory};
-use barnabas_protocol::newer::broker_heartbeat::LeaderlessPartition;
+use barnabas_protocol::messages::broker_heartbeat::LeaderlessPartition;
 
 const LOGGER: &str = "barnabas::replica::leader_ends";
 

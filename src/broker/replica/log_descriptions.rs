@@ -4,7 +4,9 @@ use std::sync::atomic::Ordering;
 
 use crate::manager::ReplicaManager;
 use crate::partition::Partition;
-use barnabas_protocol::newer::broker_heartbeat::{EpochStart, LeaderlessPartition, LogDescription};
+use barnabas_protocol::messages::broker_heartbeat::{
+    EpochStart, LeaderlessPartition, LogDescription,
+};
 
 /// Logs that are compared differ only in their last few epochs, unless one is clearly outdated.
 const EPOCHS_MAX: usize = 8;

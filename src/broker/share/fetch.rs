@@ -21,7 +21,7 @@ use super::stats::Operation;
 use barnabas_os::clock;
 use barnabas_os::tasks::Tasks;
 use barnabas_protocol::chunk::FileSlice;
-use barnabas_protocol::newer::share_fetch::AcquiredRecords;
+use barnabas_protocol::messages::share_fetch::AcquiredRecords;
 use barnabas_replica::traffic::Traffic;
 
 /// A request for records.

@@ -8,12 +8,12 @@ use super::outcome::{check, first_error, only};
 use super::partitions::Partition;
 use super::transport::Transport;
 use barnabas_client::ClientError;
-use barnabas_protocol::newer::streams::{TaskIds, TopicInfo};
-use barnabas_protocol::newer::streams_describe::{
+use barnabas_protocol::messages::streams::{TaskIds, TopicInfo};
+use barnabas_protocol::messages::streams_describe::{
     Assignment, DESCRIPTION_NOT_STORED, DescribedGroup, DescribedMember, DescribedSubtopology,
     StreamsGroupDescribeRequest,
 };
-pub use barnabas_protocol::newer::streams_describe::{
+pub use barnabas_protocol::messages::streams_describe::{
     TopologyDescription, TopologyDescriptionNode,
 };
 

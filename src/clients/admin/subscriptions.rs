@@ -11,7 +11,7 @@ use super::client::Admin;
 use super::groups::{ListedGroup, group_id};
 use super::transport::Transport;
 use barnabas_client::{ClientError, Target};
-use barnabas_protocol::newer::streams_describe::{self as streams, StreamsGroupDescribeRequest};
+use barnabas_protocol::messages::streams_describe::{self as streams, StreamsGroupDescribeRequest};
 use barnabas_protocol::subscription::{Assignment, subscribed_topics};
 
 impl<T: Transport> Admin<T> {

@@ -23,7 +23,7 @@ use super::node::{HostAndPort, NodeConnector};
 use barnabas_base::{Backoff, LeaderEpoch, NodeId};
 use barnabas_os::clock;
 use barnabas_protocol::error::ErrorCode;
-use barnabas_protocol::newer::broker_heartbeat::BrokerHeartbeatRequest;
+use barnabas_protocol::messages::broker_heartbeat::BrokerHeartbeatRequest;
 
 /// The most connections of a channel. Further requests wait for one of them.
 const CONNECTIONS_MAX: usize = 4;

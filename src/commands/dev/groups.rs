@@ -13,7 +13,7 @@ use barnabas_coordinator::group::requests::{
     DescribedConsumerGroup, DescribedGroup, DescribedShareGroup,
 };
 use barnabas_metadata::image::MetadataImage;
-use barnabas_protocol::newer::streams_describe;
+use barnabas_protocol::messages::streams_describe;
 use barnabas_protocol::subscription::{self, Assignment, NamedPartitions};
 
 pub(super) struct Group {

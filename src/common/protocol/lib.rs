@@ -18,7 +18,7 @@
 //! - `alter_partition`: the AlterPartition requests that leaders send.
 //! - `records`: record batches and their records.
 //! - `codec`: encodes and decodes the messages that the `kafka_protocol` crate does not have.
-//! - `newer`: the requests and responses for which the types of that crate do not suffice.
+//! - `messages`: the requests and responses for which the types of that crate do not suffice.
 //! - `inspect`: the fields of messages, for printing.
 //! - `error`: error codes and refusals.
 //! - `subscription`: subscriptions and assignments of consumer groups.
@@ -38,7 +38,7 @@ pub mod frame;
 pub mod header;
 pub mod inspect;
 pub mod layout;
-pub mod newer;
+pub mod messages;
 pub mod otlp;
 pub mod private_apis;
 pub mod process_check;

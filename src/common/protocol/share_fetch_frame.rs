@@ -6,7 +6,7 @@ use bytes::Bytes;
 use super::chunk::{Chunk, Chunks, FileSlice};
 use super::codec::{Field, Writer};
 use super::frame::SIZE_LEN;
-use super::newer::share_fetch::{ShareFetchPartitionResponse, ShareFetchResponse};
+use super::messages::share_fetch::{ShareFetchPartitionResponse, ShareFetchResponse};
 
 /// A ShareFetch response whose records are ranges of log files. `records[n]` belongs to the n-th
 /// partition, counted over all topics; the list may end early.
@@ -89,8 +89,8 @@ mod tests {
 
     use super::*;
     use crate::codec;
-    use crate::newer::share_acknowledge::{LeaderIdAndEpoch, NodeEndpoint};
-    use crate::newer::share_fetch::{AcquiredRecords, ShareFetchTopicResponse};
+    use crate::messages::share_acknowledge::{LeaderIdAndEpoch, NodeEndpoint};
+    use crate::messages::share_fetch::{AcquiredRecords, ShareFetchTopicResponse};
     use barnabas_base::{LeaderEpoch, NodeId};
     use barnabas_os::disk::{Disk, OpenMode};
     use barnabas_os::random::TestRng;

@@ -44,7 +44,7 @@ pub const LEADER_LOG: i32 = 1000;
 // Tags 1001 and 1002 there: the timestamp that identifies the marker, and whether a partition may have
 // that marker already. See `coordinator/lost_state/mod.rs`.
 
-/// In a WriteTxnMarkers response: the [`Findings`](super::newer::txn_markers::Findings) of an inquiry.
+/// In a WriteTxnMarkers response: the [`Findings`](super::messages::txn_markers::Findings) of an inquiry.
 pub const FINDINGS: i32 = 1000;
 
 /// In a partition of a ReadShareGroupState request: where unclean elections have cut its log.

@@ -8,7 +8,7 @@ use super::requests::Heartbeat;
 use barnabas_base::{LeaderEpoch, NodeId, TopicId};
 use barnabas_metadata::image::MetadataImage;
 use barnabas_metadata::image::topics::Partition;
-use barnabas_protocol::newer::broker_heartbeat::LogDescription;
+use barnabas_protocol::messages::broker_heartbeat::LogDescription;
 
 pub(super) type PartitionKey = (TopicId, i32);
 

@@ -20,7 +20,7 @@ use barnabas_base::NodeId;
 use barnabas_base::logging::info;
 use barnabas_metadata::image::topics::{Partition, Topic};
 use barnabas_metadata::record::{PartitionChangeRecord, Record};
-use barnabas_protocol::newer::broker_heartbeat::{LeaderlessPartition, LogDescription};
+use barnabas_protocol::messages::broker_heartbeat::{LeaderlessPartition, LogDescription};
 
 const LOGGER: &str = "barnabas::controller::log_comparison";
 

@@ -9,7 +9,9 @@ use super::testkit::{
 };
 use barnabas_base::{DirectoryId, LeaderEpoch, NodeId};
 use barnabas_protocol::error::ErrorCode;
-use barnabas_protocol::newer::broker_heartbeat::{EpochStart, LeaderlessPartition, LogDescription};
+use barnabas_protocol::messages::broker_heartbeat::{
+    EpochStart, LeaderlessPartition, LogDescription,
+};
 
 /// The epochs of a log with their first offsets, and its end.
 type Log = (&'static [(i32, i64)], i64);

@@ -14,7 +14,7 @@ use barnabas_metadata::image::quotas::QuotaEntity;
 use barnabas_metadata::record::{Endpoint, FeatureRange, Record};
 use barnabas_protocol::codec::SecretBytes;
 use barnabas_protocol::error::{ErrorCode, Refusal};
-use barnabas_protocol::newer::broker_heartbeat::{LeaderlessPartition, LogDescription};
+use barnabas_protocol::messages::broker_heartbeat::{LeaderlessPartition, LogDescription};
 use barnabas_protocol::sync_proof::SyncProof;
 use barnabas_security::acl::{Acl, AclFilter};
 use barnabas_security::audit::Requester;

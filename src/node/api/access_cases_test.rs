@@ -53,15 +53,15 @@ use barnabas_protocol::error::ErrorCode::{
     self, ClusterAuthorizationFailed, DelegationTokenAuthorizationFailed, GroupAuthorizationFailed,
     TopicAuthorizationFailed, TransactionalIdAuthorizationFailed,
 };
-use barnabas_protocol::newer::broker_heartbeat::BrokerHeartbeatRequest;
-use barnabas_protocol::newer::share_acknowledge::{
+use barnabas_protocol::messages::broker_heartbeat::BrokerHeartbeatRequest;
+use barnabas_protocol::messages::share_acknowledge::{
     AcknowledgePartition, AcknowledgeTopic, ShareAcknowledgeRequest,
 };
-use barnabas_protocol::newer::share_fetch::ShareFetchRequest;
-use barnabas_protocol::newer::streams::{Subtopology, Topology};
-use barnabas_protocol::newer::streams_describe::StreamsGroupDescribeRequest;
-use barnabas_protocol::newer::streams_heartbeat::StreamsGroupHeartbeatRequest;
-use barnabas_protocol::newer::txn_markers::{
+use barnabas_protocol::messages::share_fetch::ShareFetchRequest;
+use barnabas_protocol::messages::streams::{Subtopology, Topology};
+use barnabas_protocol::messages::streams_describe::StreamsGroupDescribeRequest;
+use barnabas_protocol::messages::streams_heartbeat::StreamsGroupHeartbeatRequest;
+use barnabas_protocol::messages::txn_markers::{
     WritableTxnMarker, WritableTxnMarkerTopic, WriteTxnMarkersRequest,
 };
 use barnabas_protocol::private_apis::{

@@ -50,9 +50,11 @@ use barnabas_protocol::chunk::Chunk;
 use barnabas_protocol::error::ErrorCode::{
     self, DelegationTokenAuthorizationFailed, TopicAuthorizationFailed,
 };
-use barnabas_protocol::newer::share_acknowledge::{AcknowledgementBatch, ShareAcknowledgeRequest};
-use barnabas_protocol::newer::streams::TopicInfo;
-use barnabas_protocol::newer::streams_describe::StreamsGroupDescribeRequest;
+use barnabas_protocol::messages::share_acknowledge::{
+    AcknowledgementBatch, ShareAcknowledgeRequest,
+};
+use barnabas_protocol::messages::streams::TopicInfo;
+use barnabas_protocol::messages::streams_describe::StreamsGroupDescribeRequest;
 use barnabas_quorum::{PublishedImage, Quorum};
 use barnabas_security::acl::{Acl, AclIndex, CLUSTER_NAME, Operation};
 use barnabas_security::authorizer::Authorizer;

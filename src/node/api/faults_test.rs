@@ -254,7 +254,7 @@ async fn an_error_hits_one_topic_group_or_transaction_of_a_request() {
     story.fails_one(GROUP, 2, &new!(DeleteGroupsRequest { groups_names: groups() })).await;
     story.fails_one(GROUP, 1, &new!(ConsumerGroupDescribeRequest { group_ids: groups() })).await;
     story.fails_one(GROUP, 1, &new!(ShareGroupDescribeRequest { group_ids: groups() })).await;
-    let streams = barnabas_protocol::newer::streams_describe::StreamsGroupDescribeRequest { group_ids: vec!["t".into(), "u".into()], ..Default::default() };
+    let streams = barnabas_protocol::messages::streams_describe::StreamsGroupDescribeRequest { group_ids: vec!["t".into(), "u".into()], ..Default::default() };
     story.fails_one(GROUP, 1, &streams).await;
     let shares = t_and_u!(describe_share_group_offsets_request::DescribeShareGroupOffsetsRequestGroup { group_id });
     story.fails_one(GROUP, 0, &new!(DescribeShareGroupOffsetsRequest { groups: shares })).await;

@@ -47,12 +47,12 @@ use barnabas_coordinator::share_state::{
     DeleteState, InitializeState, ReadState, ReadSummary, WriteState,
 };
 use barnabas_protocol::error::Refusal;
-use barnabas_protocol::newer::broker_heartbeat::BrokerHeartbeatRequest;
-use barnabas_protocol::newer::share_acknowledge::ShareAcknowledgeRequest;
-use barnabas_protocol::newer::share_fetch::ShareFetchRequest;
-use barnabas_protocol::newer::streams_describe::StreamsGroupDescribeRequest;
-use barnabas_protocol::newer::streams_heartbeat::StreamsGroupHeartbeatRequest;
-use barnabas_protocol::newer::txn_markers::WriteTxnMarkersRequest;
+use barnabas_protocol::messages::broker_heartbeat::BrokerHeartbeatRequest;
+use barnabas_protocol::messages::share_acknowledge::ShareAcknowledgeRequest;
+use barnabas_protocol::messages::share_fetch::ShareFetchRequest;
+use barnabas_protocol::messages::streams_describe::StreamsGroupDescribeRequest;
+use barnabas_protocol::messages::streams_heartbeat::StreamsGroupHeartbeatRequest;
+use barnabas_protocol::messages::txn_markers::WriteTxnMarkersRequest;
 use barnabas_protocol::private_apis::{
     BackupMessageRequest, ConsoleMessageRequest, PrivateResponse, RegistryMessageRequest,
     RestoreRecordsRequest, VoterMessageRequest,

@@ -17,7 +17,7 @@ use barnabas_client::{ControllerLocation, ControllerRoute, HostAndPort};
 use barnabas_net::registry::Connections;
 use barnabas_os::clock;
 use barnabas_os::disk_watch::DiskWatch;
-use barnabas_protocol::newer::broker_heartbeat::BrokerHeartbeatRequest;
+use barnabas_protocol::messages::broker_heartbeat::BrokerHeartbeatRequest;
 use barnabas_quorum::QuorumView;
 use barnabas_replica::manager::ReplicaManager;
 

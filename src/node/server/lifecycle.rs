@@ -20,7 +20,7 @@ use barnabas_client::{ControllerChannel, ControllerLocation};
 use barnabas_metadata::version::MetadataVersion;
 use barnabas_os::clock;
 use barnabas_protocol::error::ErrorCode;
-use barnabas_protocol::newer::broker_heartbeat::{
+use barnabas_protocol::messages::broker_heartbeat::{
     BrokerHeartbeatRequest, BrokerHeartbeatResponse, LeaderlessPartition,
 };
 use barnabas_quorum::PublishedImage;

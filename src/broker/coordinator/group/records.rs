@@ -17,8 +17,8 @@ use crate::entry::{Header, OwnHeader, StoredRecord};
 use barnabas_base::{LeaderEpoch, TopicId, Uuid};
 use barnabas_protocol::codec::{self, Field, Malformed, Reader, Writer, message};
 use barnabas_protocol::inspect::{Content, Inspect};
-use barnabas_protocol::newer::streams::Topology;
-use barnabas_protocol::newer::streams_describe::Assignment;
+use barnabas_protocol::messages::streams::Topology;
+use barnabas_protocol::messages::streams_describe::Assignment;
 
 /// The oldest type of offset commit records. Its layout equals version 0 of the current type.
 const LEGACY_OFFSET_COMMIT: i16 = 0;

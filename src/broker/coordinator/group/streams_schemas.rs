@@ -4,7 +4,7 @@
 use std::sync::Arc;
 
 use barnabas_protocol::codec::message;
-use barnabas_protocol::newer::streams::{Endpoint, KeyValue};
+use barnabas_protocol::messages::streams::{Endpoint, KeyValue};
 
 /// The topology epoch of a group whose topics are missing or do not fit.
 pub(crate) const NOT_VALIDATED: i32 = -1;

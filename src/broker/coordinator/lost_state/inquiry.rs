@@ -11,7 +11,7 @@ use barnabas_base::NodeId;
 use barnabas_metadata::image::MetadataImage;
 use barnabas_metadata::names::TRANSACTION_STATE_TOPIC;
 use barnabas_os::clock;
-use barnabas_protocol::newer::txn_markers::{
+use barnabas_protocol::messages::txn_markers::{
     CoordinatorEpoch, Findings, Inquiry, OpenTransaction, WriteTxnMarkersRequest,
 };
 use barnabas_protocol::tags;

@@ -13,7 +13,7 @@ use crate::txn_coordinator::TxnCoordinator;
 use barnabas_base::LeaderEpoch;
 use barnabas_metadata::image::MetadataImage;
 use barnabas_metadata::names::TRANSACTION_STATE_TOPIC;
-use barnabas_protocol::newer::txn_markers::{Findings, Inquiry, OpenTransaction};
+use barnabas_protocol::messages::txn_markers::{Findings, Inquiry, OpenTransaction};
 use barnabas_replica::partition::Partition;
 use barnabas_replica::{ActiveProducer, TransactionVerification};
 

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use crate::txn_coordinator::TxnCoordinator;
 use barnabas_base::{NodeId, ProducerId, TopicPartition};
 use barnabas_metadata::image::MetadataImage;
-use barnabas_protocol::newer::txn_markers::{Findings, Inquiry, OpenTransaction};
+use barnabas_protocol::messages::txn_markers::{Findings, Inquiry, OpenTransaction};
 
 /// What the running brokers have found of one producer.
 pub(super) struct Search {

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use super::records::{Transaction, TxnState};
 use barnabas_base::{ProducerId, TopicPartition};
 use barnabas_protocol::error::ErrorCode;
-use barnabas_protocol::newer::txn_markers::OpenTransaction;
+use barnabas_protocol::messages::txn_markers::OpenTransaction;
 use barnabas_state_machine::request::define_requests;
 
 define_requests! {

@@ -8,7 +8,7 @@ use super::state::{SharePartition, after_release, given_up};
 use super::window::{Entry, State, Storage};
 use barnabas_coordinator::dead_letters::Cause;
 use barnabas_protocol::error::{ErrorCode, Refusal};
-use barnabas_protocol::newer::share_acknowledge::AcknowledgementBatch;
+use barnabas_protocol::messages::share_acknowledge::AcknowledgementBatch;
 
 /// Kafka's message for a share partition without acquired records.
 pub(crate) const NOT_CACHED: &str =

@@ -8,7 +8,7 @@ use std::time::Instant;
 use super::state::SharePartition;
 use super::window::{Entry, Lock, State};
 use barnabas_log::batch_list::ListedBatch;
-use barnabas_protocol::newer::share_fetch::AcquiredRecords;
+use barnabas_protocol::messages::share_fetch::AcquiredRecords;
 
 /// The most offsets by which the end of a batch may extend the window beyond the limit of locks. A
 /// compressed batch can have millions of records, and a client can give each its own state. With

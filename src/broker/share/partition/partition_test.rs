@@ -11,7 +11,7 @@ use super::testkit::{Acquired, LOCK, Story, batch};
 use barnabas_coordinator::dead_letters::Cause;
 use barnabas_coordinator::share_state::StoredState;
 use barnabas_protocol::error::ErrorCode::{self, InvalidRecordState, InvalidRequest};
-use barnabas_protocol::newer::share_acknowledge::AcknowledgementBatch;
+use barnabas_protocol::messages::share_acknowledge::AcknowledgementBatch;
 
 const NOTHING: Acquired = Vec::new();
 

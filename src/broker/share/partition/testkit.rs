@@ -15,7 +15,7 @@ use barnabas_coordinator::share_state::{SharePartitionKey, StateBatch, StoredSta
 use barnabas_log::batch_list::ListedBatch;
 use barnabas_metadata::image::MetadataImage;
 use barnabas_protocol::error::Refusal;
-use barnabas_protocol::newer::share_acknowledge::AcknowledgementBatch;
+use barnabas_protocol::messages::share_acknowledge::AcknowledgementBatch;
 
 pub(super) const LOCK: Duration = Duration::from_secs(30);
 

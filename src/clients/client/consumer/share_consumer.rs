@@ -21,7 +21,7 @@ use barnabas_base::TopicId;
 use barnabas_base::logging::warn;
 use barnabas_os::clock;
 use barnabas_protocol::error::ErrorCode;
-use barnabas_protocol::newer::share_fetch::{
+use barnabas_protocol::messages::share_fetch::{
     ShareFetchPartitionResponse, ShareFetchRequest, ShareFetchResponse,
 };
 

@@ -6,10 +6,12 @@ use std::mem;
 
 use crate::consumer::records::ReceivedRecord;
 use crate::consumer::share_member::SharePartition;
-use barnabas_protocol::newer::share_acknowledge::{
+use barnabas_protocol::messages::share_acknowledge::{
     AcknowledgePartition, AcknowledgeTopic, AcknowledgementBatch, ShareAcknowledgeRequest,
 };
-use barnabas_protocol::newer::share_fetch::{AcquiredRecords, ForgottenTopic, ShareFetchRequest};
+use barnabas_protocol::messages::share_fetch::{
+    AcquiredRecords, ForgottenTopic, ShareFetchRequest,
+};
 
 /// The epoch of the request that ends a session.
 const FINAL_EPOCH: i32 = -1;

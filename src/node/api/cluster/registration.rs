@@ -22,7 +22,9 @@ use barnabas_controller::requests::{
 };
 use barnabas_metadata::record::{Endpoint, FeatureRange};
 use barnabas_protocol::error::{ErrorCode, Refusal};
-use barnabas_protocol::newer::broker_heartbeat::{BrokerHeartbeatRequest, BrokerHeartbeatResponse};
+use barnabas_protocol::messages::broker_heartbeat::{
+    BrokerHeartbeatRequest, BrokerHeartbeatResponse,
+};
 use barnabas_protocol::tags;
 use barnabas_security::acl::Operation;
 

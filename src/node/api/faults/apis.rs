@@ -15,8 +15,8 @@ use crate::data::produce;
 use crate::serve::Refuse;
 use barnabas_metadata::image::configs::ResourceType;
 use barnabas_protocol::error::ErrorCode;
-use barnabas_protocol::newer::streams_describe::StreamsGroupDescribeRequest;
-use barnabas_protocol::newer::streams_heartbeat::StreamsGroupHeartbeatRequest;
+use barnabas_protocol::messages::streams_describe::StreamsGroupDescribeRequest;
+use barnabas_protocol::messages::streams_heartbeat::StreamsGroupHeartbeatRequest;
 
 const TRANSACTION: Field = Field::TransactionalId;
 

@@ -14,11 +14,11 @@ use crate::context::RequestContext;
 use crate::serve::Refuse;
 use barnabas_base::{LeaderEpoch, NodeId};
 use barnabas_protocol::error::ErrorCode;
-use barnabas_protocol::newer::share_acknowledge::{
+use barnabas_protocol::messages::share_acknowledge::{
     AcknowledgeTopic, LeaderIdAndEpoch, ShareAcknowledgePartitionResponse, ShareAcknowledgeRequest,
     ShareAcknowledgeTopicResponse,
 };
-use barnabas_protocol::newer::share_fetch::{
+use barnabas_protocol::messages::share_fetch::{
     ForgottenTopic, ShareFetchPartitionResponse, ShareFetchRequest, ShareFetchTopicResponse,
 };
 use barnabas_protocol::share_fetch_frame::ShareFetchFrame;

@@ -25,12 +25,12 @@ use barnabas_coordinator::group::streams::check_heartbeat;
 use barnabas_metadata::names::validate_topic_name;
 use barnabas_metadata::own_topics::is_coordinator_topic;
 use barnabas_protocol::error::{ErrorCode, Refusal};
-use barnabas_protocol::newer::streams::Topology;
-use barnabas_protocol::newer::streams_describe::{
+use barnabas_protocol::messages::streams::Topology;
+use barnabas_protocol::messages::streams_describe::{
     DESCRIPTION_NOT_STORED, DescribedGroup, StreamsGroupDescribeRequest,
     StreamsGroupDescribeResponse,
 };
-use barnabas_protocol::newer::streams_heartbeat::{
+use barnabas_protocol::messages::streams_heartbeat::{
     StatusCode, StreamsGroupHeartbeatRequest, StreamsGroupHeartbeatResponse,
 };
 use barnabas_protocol::text::STRING_BYTES_MAX;

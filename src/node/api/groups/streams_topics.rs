@@ -12,7 +12,7 @@ use crate::context::RequestContext;
 use crate::text::{to_str_bytes, topic_name};
 use barnabas_os::clock;
 use barnabas_protocol::error::ErrorCode;
-use barnabas_protocol::newer::streams::TopicInfo;
+use barnabas_protocol::messages::streams::TopicInfo;
 use barnabas_security::acl::{Operation, Resource};
 
 const TIMEOUT_MS: i32 = 30_000;

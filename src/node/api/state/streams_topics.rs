@@ -9,7 +9,7 @@ use std::time::Instant;
 
 use parking_lot::Mutex;
 
-use barnabas_protocol::newer::streams::TopicInfo;
+use barnabas_protocol::messages::streams::TopicInfo;
 
 /// The most topics that are being created, and the most failures that are remembered.
 const TOPICS_MAX: usize = 1000;

@@ -34,7 +34,7 @@ use barnabas_coordinator::txn::requests::{AddMode, AddPartitions, EndTransaction
 use barnabas_metadata::names::GROUP_METADATA_TOPIC;
 use barnabas_metadata::own_topics::is_coordinator_topic;
 use barnabas_protocol::error::{ErrorCode, Refusal};
-use barnabas_protocol::newer::txn_markers::WriteTxnMarkersRequest;
+use barnabas_protocol::messages::txn_markers::WriteTxnMarkersRequest;
 use barnabas_protocol::tags;
 use barnabas_security::acl::{Operation, Resource};
 use barnabas_security::audit::Change;

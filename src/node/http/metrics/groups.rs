@@ -231,8 +231,8 @@ mod tests {
     use barnabas_coordinator::lag::LagLookup;
     use barnabas_coordinator::testkit::{NODE_ID, TestGroupNode, new_topic_records, topic_id};
     use barnabas_log::testkit::batch;
-    use barnabas_protocol::newer::streams::{Subtopology, Topology};
-    use barnabas_protocol::newer::streams_heartbeat::StreamsGroupHeartbeatRequest;
+    use barnabas_protocol::messages::streams::{Subtopology, Topology};
+    use barnabas_protocol::messages::streams_heartbeat::StreamsGroupHeartbeatRequest;
     use barnabas_replica::TransactionVerification;
 
     fn streams_join(group: &str, source: &str) -> StreamsHeartbeat {

@@ -53,7 +53,7 @@ pub use self::streams::{DescribeStreamsGroups, StreamsHeartbeat};
 use super::modern::assignment::Assignment;
 use barnabas_base::TopicId;
 use barnabas_protocol::error::{ErrorCode, Refusal};
-use barnabas_protocol::newer::streams_describe;
+use barnabas_protocol::messages::streams_describe;
 use barnabas_state_machine::request::define_requests;
 
 define_requests! {

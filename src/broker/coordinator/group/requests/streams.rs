@@ -4,8 +4,8 @@
 use std::sync::Arc;
 
 use super::client::Client;
-use barnabas_protocol::newer::streams::TopicInfo;
-use barnabas_protocol::newer::streams_heartbeat::{
+use barnabas_protocol::messages::streams::TopicInfo;
+use barnabas_protocol::messages::streams_heartbeat::{
     StreamsGroupHeartbeatRequest, StreamsGroupHeartbeatResponse,
 };
 

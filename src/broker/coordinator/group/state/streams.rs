@@ -15,7 +15,7 @@ use crate::group::records::{GroupKey, GroupRecord, consumer_records, share_recor
 use crate::group::streams_schemas::{
     StreamsGroupMetadataValue, StreamsGroupTargetAssignmentMetadataValue,
 };
-use barnabas_protocol::newer::streams::Topology;
+use barnabas_protocol::messages::streams::Topology;
 
 /// The group epoch and the assignment epoch of a new group.
 const FIRST_EPOCH: i32 = 1;

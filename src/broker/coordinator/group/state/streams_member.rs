@@ -10,7 +10,7 @@ use crate::group::requests::Client;
 use crate::group::streams_schemas::{
     CurrentTaskIds, StreamsGroupCurrentMemberAssignmentValue, StreamsGroupMemberMetadataValue,
 };
-use barnabas_protocol::newer::streams::{Endpoint, KeyValue};
+use barnabas_protocol::messages::streams::{Endpoint, KeyValue};
 
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(crate) struct StreamsMember {

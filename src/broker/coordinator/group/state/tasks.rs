@@ -3,8 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use barnabas_protocol::newer::streams::TaskIds;
-use barnabas_protocol::newer::streams_describe::Assignment;
+use barnabas_protocol::messages::streams::TaskIds;
+use barnabas_protocol::messages::streams_describe::Assignment;
 
 /// Partitions by subtopology. Subtopologies without partitions are left out.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

@@ -5,8 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use barnabas_config::order::sort_like_java;
-use barnabas_protocol::newer::streams::{Subtopology, TopicInfo, Topology};
-use barnabas_protocol::newer::streams_heartbeat::Status;
+use barnabas_protocol::messages::streams::{Subtopology, TopicInfo, Topology};
+use barnabas_protocol::messages::streams_heartbeat::Status;
 
 /// The content of the record of a topology, with indexes.
 #[derive(Debug)]

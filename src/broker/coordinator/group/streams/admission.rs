@@ -9,7 +9,7 @@ use crate::group::state::streams::StreamsGroup;
 use crate::group::state::streams_member::{CurrentAssignment, StreamsMember};
 use crate::group::state::tasks::Tasks;
 use barnabas_protocol::error::{ErrorCode, Refusal};
-use barnabas_protocol::newer::streams_heartbeat::StreamsGroupHeartbeatRequest;
+use barnabas_protocol::messages::streams_heartbeat::StreamsGroupHeartbeatRequest;
 
 pub(super) type GroupDraft<'a> = Draft<'a, StreamsGroup>;
 

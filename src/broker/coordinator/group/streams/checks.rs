@@ -6,8 +6,8 @@ use std::sync::Arc;
 use crate::group::modern::members::is_blank;
 use crate::group::state::consumer::LEAVE_GROUP_STATIC_EPOCH;
 use barnabas_protocol::error::{ErrorCode, Refusal};
-use barnabas_protocol::newer::streams::{Subtopology, Topology};
-use barnabas_protocol::newer::streams_heartbeat::StreamsGroupHeartbeatRequest;
+use barnabas_protocol::messages::streams::{Subtopology, Topology};
+use barnabas_protocol::messages::streams_heartbeat::StreamsGroupHeartbeatRequest;
 
 /// Refuses a heartbeat that no group accepts.
 pub fn check_heartbeat(req: &StreamsGroupHeartbeatRequest) -> Result<(), Refusal> {

@@ -10,8 +10,8 @@ use crate::group::state::streams_member::{StreamsMember, to_pairs};
 use crate::group::state::tasks::ByTask;
 use crate::group::state::topology::by_id;
 use barnabas_protocol::error::Refusal;
-use barnabas_protocol::newer::streams::{TaskOffset, TopicInfo};
-use barnabas_protocol::newer::streams_describe::{
+use barnabas_protocol::messages::streams::{TaskOffset, TopicInfo};
+use barnabas_protocol::messages::streams_describe::{
     DescribedGroup, DescribedMember, DescribedSubtopology, DescribedTopology,
 };
 

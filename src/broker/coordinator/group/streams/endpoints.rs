@@ -5,7 +5,7 @@ use crate::group::state::streams::StreamsGroup;
 use crate::group::state::streams_member::StreamsMember;
 use crate::group::state::tasks::{TaskSet, Tasks};
 use crate::group::state::topology::ConfiguredTopology;
-use barnabas_protocol::newer::streams_heartbeat::{EndpointToPartitions, TopicPartition};
+use barnabas_protocol::messages::streams_heartbeat::{EndpointToPartitions, TopicPartition};
 
 /// One entry for each member with an endpoint. `sender` comes last, with the tasks `assigned`.
 pub(super) fn partitions_by_endpoint(

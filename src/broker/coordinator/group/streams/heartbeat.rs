@@ -32,8 +32,8 @@ use crate::group::state::tasks::{ByTask, TaskSet, Tasks};
 use crate::group::state::topology::{ConfiguredTopology, StoredTopology};
 use crate::group::streams_schemas::{NOT_VALIDATED, StreamsGroupMetadataValue};
 use barnabas_protocol::error::{ErrorCode, Refusal};
-use barnabas_protocol::newer::streams::{TaskOffset, Topology};
-use barnabas_protocol::newer::streams_heartbeat::{
+use barnabas_protocol::messages::streams::{TaskOffset, Topology};
+use barnabas_protocol::messages::streams_heartbeat::{
     Status, StatusCode, StreamsGroupHeartbeatRequest, StreamsGroupHeartbeatResponse,
 };
 use barnabas_state_machine::Now;

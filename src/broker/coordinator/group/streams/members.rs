@@ -20,7 +20,7 @@ use crate::group::state::tasks::Tasks;
 use barnabas_base::logging::info;
 use barnabas_metadata::image::MetadataImage;
 use barnabas_protocol::error::{ErrorCode, Refusal};
-use barnabas_protocol::newer::streams_heartbeat::{
+use barnabas_protocol::messages::streams_heartbeat::{
     StreamsGroupHeartbeatRequest, StreamsGroupHeartbeatResponse,
 };
 

@@ -5,8 +5,8 @@ use std::time::Duration;
 use super::testkit::{heartbeat, join, owning, streams_group};
 use crate::group::scenario::{GroupScenario, arc, secs};
 use barnabas_protocol::error::ErrorCode;
-use barnabas_protocol::newer::streams::Endpoint;
-use barnabas_protocol::newer::streams_heartbeat::StreamsGroupHeartbeatRequest as Request;
+use barnabas_protocol::messages::streams::Endpoint;
+use barnabas_protocol::messages::streams_heartbeat::StreamsGroupHeartbeatRequest as Request;
 
 /// A group at epoch 3 in which `a` must revoke the tasks 2 and 3 for `b`.
 fn group_in_handover(options: &[(&str, &str)]) -> GroupScenario {

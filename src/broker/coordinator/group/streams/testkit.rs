@@ -7,9 +7,9 @@ use crate::group::consumer::testkit::group_with_topic;
 use crate::group::requests::{DescribeStreamsGroups, StreamsHeartbeat};
 use crate::group::scenario::{GroupScenario, arc, test_client};
 use barnabas_protocol::error::Refusal;
-use barnabas_protocol::newer::streams::{Subtopology, TaskIds, TopicInfo, Topology};
-use barnabas_protocol::newer::streams_describe::DescribedGroup;
-use barnabas_protocol::newer::streams_heartbeat::{
+use barnabas_protocol::messages::streams::{Subtopology, TaskIds, TopicInfo, Topology};
+use barnabas_protocol::messages::streams_describe::DescribedGroup;
+use barnabas_protocol::messages::streams_heartbeat::{
     StreamsGroupHeartbeatRequest as Request, StreamsGroupHeartbeatResponse as Response,
 };
 

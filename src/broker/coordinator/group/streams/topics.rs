@@ -13,8 +13,8 @@ use std::sync::Arc;
 use crate::group::state::topology::{ConfiguredSubtopology, ConfiguredTopology, StoredTopology};
 use barnabas_metadata::image::MetadataImage;
 use barnabas_protocol::error::{ErrorCode, Refusal};
-use barnabas_protocol::newer::streams::{Subtopology, TopicInfo};
-use barnabas_protocol::newer::streams_heartbeat::{Status, StatusCode};
+use barnabas_protocol::messages::streams::{Subtopology, TopicInfo};
+use barnabas_protocol::messages::streams_heartbeat::{Status, StatusCode};
 
 /// The most input partitions of all subtopologies together. A small topology could otherwise have
 /// millions of tasks, whose assignment does not fit into a batch of records in Kafka either.

@@ -4,7 +4,7 @@ use super::testkit::{streams_group, topic};
 use super::topics::configure;
 use crate::group::scenario::arc;
 use crate::group::state::topology::StoredTopology;
-use barnabas_protocol::newer::streams::{CopartitionGroup, Subtopology, Topology};
+use barnabas_protocol::messages::streams::{CopartitionGroup, Subtopology, Topology};
 
 /// A subtopology with its sources, the repartition topics that it reads, and those that it writes.
 fn part(sources: &[&str], reads: &[(&str, i32)], writes: &[&str]) -> Subtopology {

@@ -12,7 +12,7 @@ use super::checks::{PartitionChecks, Referrals, check_member, lock_timeout_ms, t
 use crate::context::RequestContext;
 use crate::serve::{Refuse, Reply};
 use barnabas_protocol::error::{ErrorCode, Refusal};
-use barnabas_protocol::newer::share_acknowledge::{
+use barnabas_protocol::messages::share_acknowledge::{
     AcknowledgeTopic, ShareAcknowledgePartitionResponse, ShareAcknowledgeRequest,
     ShareAcknowledgeResponse, ShareAcknowledgeTopicResponse,
 };

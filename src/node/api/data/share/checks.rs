@@ -5,7 +5,7 @@ use crate::errors::partition_error;
 use barnabas_base::{NodeId, TopicId};
 use barnabas_coordinator::share_settings::{ShareSettings, serves_share_groups};
 use barnabas_protocol::error::{ErrorCode, Refusal};
-use barnabas_protocol::newer::share_acknowledge::{LeaderIdAndEpoch, NodeEndpoint};
+use barnabas_protocol::messages::share_acknowledge::{LeaderIdAndEpoch, NodeEndpoint};
 use barnabas_security::acl::{Operation, Resource};
 use barnabas_share::failure::Failure;
 use barnabas_share::session::PartitionId;

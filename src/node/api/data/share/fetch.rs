@@ -22,7 +22,7 @@ use crate::serve::{Refuse, Reply};
 use barnabas_os::clock;
 use barnabas_protocol::chunk::FileSlice;
 use barnabas_protocol::error::{ErrorCode, Refusal};
-use barnabas_protocol::newer::share_fetch::{
+use barnabas_protocol::messages::share_fetch::{
     ShareFetchPartitionResponse, ShareFetchRequest, ShareFetchTopicResponse,
 };
 use barnabas_protocol::share_fetch_frame::ShareFetchFrame;

@@ -34,7 +34,7 @@ macro_rules! api {
                 Decodable, Encodable, HeaderVersion, Message, VersionRange,
             };
             use $crate::codec::encoded_len;
-            use $crate::newer::api::{decode, encode};
+            use $crate::messages::api::{decode, encode};
 
             fn check(version: i16) -> Result<()> {
                 let name = stringify!($name);

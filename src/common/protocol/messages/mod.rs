@@ -22,7 +22,7 @@
 mod api;
 pub mod broker_heartbeat;
 #[cfg(test)]
-mod newer_test;
+mod messages_test;
 pub mod share_acknowledge;
 pub mod share_fetch;
 pub mod streams;
