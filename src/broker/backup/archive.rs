@@ -28,7 +28,9 @@ pub struct Archive {
 }
 
 impl Archive {
-    /// Lists the whole store. A cut that is written meanwhile is left out, since its packs may be.
+    /// Lists the whole store. A listing is not atomic, and could contain a new cut but miss its
+    /// packs. The cuts are therefore listed first: their packs exist before the second listing
+    /// begins.
     pub async fn list_all(&self) -> Result<Catalog, Fault> {
         let cuts = self.list(CUTS).await?.cuts;
         Ok(Catalog {
@@ -50,7 +52,8 @@ impl Archive {
         Self::list_in(&self.objects, folder).await
     }
 
-    /// This has no deadline, since a large bucket takes many requests, each with its own.
+    /// Lists a folder. There is no overall timeout, because a large bucket takes many requests,
+    /// each of which has its own.
     async fn list_in(objects: &Objects, folder: &str) -> Result<Catalog, Fault> {
         let failed = |source| StoreFault::Store {
             key: format!("{folder}/"),
@@ -97,7 +100,8 @@ impl Archive {
     pub(crate) async fn read(&self, name: String) -> Result<Bytes, Fault> {
         let object = match self.objects.get(&name, 0..OBJECT_BYTES_MAX).await {
             Err(fault) if fault.is_loss() => return Err(Fault::Missing(name)),
-            // No range fits an empty object.
+            // A ranged read of an empty object fails. Treat it as empty content, which the
+            // decryption then reports as damage.
             Err(_) if self.objects.is_shorter(&name, 1).await => Bytes::new(),
             object => object?,
         };
@@ -121,9 +125,10 @@ impl Archive {
     }
 }
 
-/// All batches that a log had for some offsets.
+/// The unit within a pack: all batches that one log had in a range of offsets. The range is stored
+/// too, so that a restore can distinguish gaps left by compaction from missing data.
 pub(crate) struct Slice {
-    /// The tail to which it belongs, in a shared pack.
+    /// In a shared pack, the id of the tail that this slice continues. Zero in an own pack.
     pub(crate) tail: Uuid,
     pub(crate) offsets: Range<i64>,
     pub(crate) batches: Bytes,

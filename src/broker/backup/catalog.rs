@@ -15,14 +15,17 @@ use barnabas_base::Uuid;
 
 pub(crate) const CUTS: &str = "backup/cuts";
 const PACKS: &str = "backup/packs";
-/// The epoch of the cut that a restore writes. A broker takes its leader epoch plus one.
+/// The epoch of a *founding* cut: the one that a restore writes to start a new generation. A
+/// coordinator uses its leader epoch plus one, so its cuts always sort after the founding one.
 pub(crate) const FOUNDING_EPOCH: i32 = 0;
 
+/// What the name of a cut's object contains. It is enough to choose a cut without downloading any.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct CutName {
     pub id: CutId,
     pub time_ms: i64,
-    /// Otherwise some logs end earlier than the others, so transactions may be torn.
+    /// Whether all logs reach the offsets of one consistent snapshot. If not, some end earlier than
+    /// others, and a transaction may be saved only in part.
     pub is_complete: bool,
 }
 
@@ -124,7 +127,10 @@ impl Catalog {
                 && (it.is_complete || allows_incomplete)
                 && at_ms.is_none_or(|at| it.time_ms <= at)
         };
-        // What follows a later cut is later too, whatever its clock said, unless that cut is from the future.
+        // The ids give the true order of cuts, whereas their times come from clocks that may be
+        // wrong. So the search ends at the first cut with a time after `at_ms`, even if one behind
+        // it claims an earlier time. A time that is still in the future is certainly wrong, and
+        // does not end the search.
         let later_ms = at_ms.unwrap_or(i64::MAX).saturating_add(1)..=self.listed_ms;
         let mut earlier = self.cuts.split(|it| later_ms.contains(&it.time_ms));
         earlier
@@ -137,8 +143,9 @@ impl Catalog {
             .collect()
     }
 
-    /// How much longer a cluster that has been saving cuts at this interval may take for its next one.
-    /// This is 0 unless it has been busy, and so is likely to save one.
+    /// How long a restore should wait for another cut, which would prove that the former cluster
+    /// still runs. This is 0 unless that cluster has written five cuts within the last ten
+    /// intervals, because an idle cluster writes none.
     pub fn wait_for_next_cut_ms(&self, interval_ms: i64) -> i64 {
         let age_ms = |cut: CutName| self.listed_ms.saturating_sub(cut.time_ms).max(0);
         match self.cuts.last_chunk::<5>() {
@@ -152,6 +159,7 @@ impl Catalog {
         }
     }
 
+    /// Checks that the store lists all objects of a pack, and that their sizes add up.
     pub(crate) fn check(&self, pack: &Pack) -> Result<(), Fault> {
         let mut bytes = 0;
         for key in pack.keys() {
@@ -167,10 +175,12 @@ impl Catalog {
         }
     }
 
-    /// The last cut up to `since_ms`, if the backup reaches that far back. It and all later ones stay.
+    /// The *horizon*: the last cut up to `since_ms`, which is the start of the retention period. It
+    /// is kept together with all later cuts. Without a horizon, nothing expires.
     ///
-    /// A restore may have taken the wrong cut, so earlier generations stay for a whole retention. An old
-    /// enough cut of the last one shows that it is over, unless the caller `has_waited` that long itself.
+    /// An operator may have restored the wrong cut, so earlier generations stay for a whole
+    /// retention period after a restore. That period is over when the newest generation has a cut
+    /// that is old enough, or when the caller itself `has_waited` that long.
     pub(crate) fn horizon(&self, since_ms: i64, has_waited: bool) -> Option<CutName> {
         let generation = self.cuts.last()?.id.generation;
         let oldest = *self.choices(Some(since_ms), true).first()?;
@@ -179,8 +189,10 @@ impl Catalog {
 
     /// Sorts the cuts into the expired ones, those that stay before the horizon, and the rest.
     ///
-    /// A restore to any time since `since_ms` needs a complete cut. Until one of a restored cluster is
-    /// that old, its founding cut stays too, and so does the original of that, which has the same time.
+    /// A restore to any time since `since_ms` needs a complete cut, so the last such cut before
+    /// that time stays, however old it is. Until a restored cluster has such a cut of its own, its
+    /// founding cut stays too. So does the cut that it was restored from, which is recognized by
+    /// having the same time.
     pub(crate) fn split_at(
         &self,
         horizon: Option<CutName>,
@@ -201,10 +213,14 @@ impl Catalog {
         (expired, spared, later)
     }
 
-    /// The objects of the packs up to the horizon that no kept cut needs. Each cut of a writer adds
-    /// only its own packs to its predecessor, so it is enough to know those `used` by its first cut from the
-    /// horizon on, and by the spared ones.
-    /// Later packs stay even without a cut, since that of a replaced coordinator may still arrive.
+    /// The objects of the packs that no kept cut needs.
+    ///
+    /// Each cut of a coordinator names only packs of its previous cut, and packs that were written
+    /// for itself. So a pack from before the horizon is needed only if a spared cut names it, or
+    /// the first kept cut of some coordinator. `used` must contain the packs of those cuts.
+    ///
+    /// Packs from after the horizon stay even if no cut names them. They may belong to a round that
+    /// is still running, or to the cut of a replaced coordinator that has yet to arrive.
     pub(crate) fn garbage(&self, horizon: Option<CutName>, used: &BTreeSet<Uuid>) -> Vec<String> {
         let is_garbage = |key: &&String| {
             split(key, PACKS).is_some_and(|(cut, id, _)| {

@@ -1,4 +1,9 @@
-//! What a cut contains. It is one message in Kafka's flexible encoding, and depends on no other cut.
+//! What a cut contains. It is one message in Kafka's flexible encoding, and a restore needs no
+//! other cut to read it.
+//!
+//! The saved batches of one partition are its *copy*. The older part of a copy is in packs that
+//! belong to that partition alone (*own packs*). The newer part, its *tail*, is spread over the
+//! *shared packs*, of which each broker writes one in each round.
 
 use std::collections::BTreeSet;
 
@@ -19,8 +24,9 @@ use barnabas_protocol::codec::{self, Field, message};
 pub(crate) type PartitionKey = (TopicId, i32);
 
 message! {
-    /// Orders all cuts in a store: by the number of restores, then by the leader epoch of their writer.
-    /// The late cut of a replaced writer therefore never counts as the newest.
+    /// Orders all cuts in a store: first by `generation`, which rises with each restore, then by
+    /// `epoch`, which rises with each new coordinator, and then by `number`. If the cut of a
+    /// replaced coordinator arrives late, it therefore sorts before the cuts of the successor.
     #[derive(Copy, Eq, PartialOrd, Ord)]
     pub struct CutId {
         generation: i32,
@@ -28,7 +34,7 @@ message! {
         number: i64,
     }
 
-    /// Batches in a series of objects, which were written for one cut.
+    /// A series of objects with record batches, which one broker has written in the round of `cut`.
     #[derive(Copy)]
     pub struct Pack {
         cut: CutId,
@@ -37,7 +43,8 @@ message! {
         bytes: i64,
     }
 
-    /// A pack with the batches of only one partition.
+    /// A pack with the batches of only one partition. The other fields are those that the
+    /// [`LogCopy`] had after this pack, so that the copy can be shortened to this point.
     #[derive(Copy)]
     pub struct OwnPack {
         pack: Pack,
@@ -46,7 +53,8 @@ message! {
         batch_bytes: i64,
     }
 
-    /// The newest batches of a copy. They are in the shared packs from one cut on, under this id.
+    /// The newest batches of a copy. They are in the shared packs of the cut with the number
+    /// `first_cut` and of later cuts, in the slices that are labelled with `id`.
     #[derive(Copy)]
     pub struct Tail {
         id: Uuid,
@@ -60,11 +68,13 @@ message! {
         start: i64,
         end: i64,
         last_epoch: i32 = -1,
-        // The size of all batches that were ever added. An own pack has the same three values for its end.
+        // The size of all batches that were ever added to this copy, including expired ones.
         batch_bytes: i64,
         own: Vec<OwnPack>,
         tail: Tail,
-        // At the first batch: the time, the leader epoch, the steps of the cleaner and the size of the log.
+        // Recorded when the first batch was copied: the time, the leader epoch, the value of
+        // `Partition::compactions`, and the size of the log. Later values show whether the cleaner
+        // can have changed the log since then.
         since_ms: i64,
         first_epoch: i32 = -1,
         first_compactions: i64,
@@ -74,15 +84,17 @@ message! {
         whole_ms: i64,
     }
 
-    /// One partition. The offsets from `log_start` to the start of the copy are in remote segments.
+    /// One partition in a cut. The offsets from `log_start` to the start of the copy are in remote
+    /// segments of tiered storage, which the cut names instead of copying them.
     pub struct SavedLog {
         partition: TopicIdPartitionEntry,
         log_start: i64,
         remote: Vec<RemoteLogSegmentMetadataRecord>,
         remote_epochs: Vec<SegmentLeaderEpochEntry>,
         copy: LogCopy,
-        // At most one copy, which takes the place of the other when it has caught up.
+        // Empty, or a second copy that is being written to replace `copy`. A restore ignores it.
         renewal: Vec<LogCopy>,
+        // Whether the copy may end before the offset that belongs to this cut.
         is_behind: bool,
     }
 
@@ -104,31 +116,38 @@ message! {
     pub struct Cut {
         id: CutId,
         time_ms: i64,
-        // The time of the last cut in which the cluster had changed, and not only its copies.
+        // The time of the last cut whose metadata or records differed from those of its
+        // predecessor. A cut that only moves records to other packs does not count.
         changed_ms: i64,
         is_complete: bool,
         cluster_id: String,
-        // The id of `__remote_log_metadata`, which unlike the cluster id no configuration can repeat.
+        // The topic id of `__remote_log_metadata`. It identifies the cluster better than the
+        // cluster id, which two clusters can get from the same configuration.
         list_id: TopicId,
         store_id: Uuid,
-        // A record in that topic, which a copy of the disks lacks unless it was made afterwards.
+        // The offset and the id of a marker record in that topic. A cluster that runs on a copy of
+        // the disks has the same topic id, but lacks the markers that were written after the copy
+        // was made.
         mark_offset: i64 = -1,
         mark_id: Uuid,
         counters: Counters,
         metadata: Vec<Bytes>,
         logs: Vec<SavedLog>,
         shared: Vec<Pack>,
-        // Only in the cut that founds a generation: the remote segments that it has no use for.
+        // Only in the cut that a restore writes: the remote segments in the store that the restored
+        // cluster does not use, and deletes later.
         unused_segments: Vec<RemoteLogSegmentMetadataRecord>,
     } tagged {
         0 writer: Writer,
-        // For how long retention still pauses after an earlier restore.
+        // Retention pauses for a while after a restore. This is the rest of that pause, which a
+        // further restore from this cut adds to its own.
         1 remaining_pause_ms: i64,
     }
 }
 
-/// A restore aborts the open transactions and lists the remote segments anew, so it needs the
-/// records of neither topic.
+/// Whether the backup contains the records of a topic. A restore aborts all open transactions and
+/// recreates the metadata of remote segments from the cut, so it needs neither
+/// `__transaction_state` nor `__remote_log_metadata`.
 pub(crate) fn is_saved(topic: &str) -> bool {
     ![TRANSACTION_STATE_TOPIC, REMOTE_LOG_METADATA_TOPIC].contains(&topic)
 }
@@ -150,9 +169,15 @@ impl LogCopy {
         self.tail.id != Uuid::ZERO
     }
 
-    /// The part that is of use for a log from `start` on. `has_prefix` says whether that log has a
-    /// leader epoch just before an offset, and so all that the copy has up to there.
+    /// Shortens this copy to the part that still matches a log which begins at `start`.
+    ///
+    /// `has_prefix(end, epoch)` returns whether the log's record before the offset `end` has that
+    /// leader epoch. As in Kafka's truncation by epochs, the log and the copy are then equal up to
+    /// `end`.
     pub(crate) fn fit_to(mut self, start: i64, has_prefix: &dyn Fn(i64, i32) -> bool) -> Self {
+        // The log has lost the end of the copy, for example in an unclean election. A leader epoch
+        // is stored only for the end of each own pack, so the copy falls back to the last of those
+        // that still matches, and the rest is copied again.
         if !has_prefix(self.end, self.last_epoch) {
             while self
                 .own
@@ -168,6 +193,7 @@ impl LogCopy {
         Self { start, ..self }
     }
 
+    /// The part of this copy that is in its own packs.
     pub(crate) fn without_tail(self) -> Self {
         match self.own.last() {
             Some(&OwnPack {
@@ -215,7 +241,9 @@ impl SavedLog {
 }
 
 impl Cut {
-    /// Takes over the metadata but for leaders and registrations, whose changes need no cut.
+    /// Stores the metadata in this cut, without leaders, in-sync replicas and the registrations of
+    /// nodes. A restore replaces those anyway, and without them a failover does not change the
+    /// stored metadata.
     pub(crate) fn set_metadata(&mut self, image: &MetadataImage, end_offset: i64) {
         let mut leader_epoch = self.counters.leader_epoch;
         let resumes_ms = image
@@ -224,10 +252,14 @@ impl Cut {
         self.remaining_pause_ms = resumes_ms.saturating_sub(self.time_ms).max(0);
         self.metadata.clear();
         for mut record in image.records() {
+            // One counter covers the leader epochs and partition epochs of all partitions. It
+            // starts at the value in the previous cut, so it also covers topics that were deleted
+            // since.
             if let Record::Partition(it) = &mut record {
                 leader_epoch = leader_epoch
                     .max(it.leader_epoch.0)
                     .max(it.partition_epoch.0);
+                // A running reassignment is saved as if it had finished.
                 it.replicas.retain(|id| !it.removing_replicas.contains(id));
                 *it = PartitionRecord {
                     topic_id: it.topic_id,
@@ -289,7 +321,8 @@ impl Cut {
             .to_vec();
     }
 
-    /// Cuts all copies back to what precedes these packs, so that leaders save the rest again.
+    /// Shortens all copies to the part before the `lost` packs, so that the leaders save the rest
+    /// again.
     pub(crate) fn forget(&mut self, lost: &BTreeSet<Uuid>) {
         let last_lost = self
             .shared
@@ -303,6 +336,9 @@ impl Cut {
                     .iter()
                     .take_while(|it| !lost.contains(&it.pack.id))
                     .count();
+
+                // A cut does not record which tails a shared pack contains. Any tail that had begun
+                // when the lost pack was written may have batches in it, and is dropped.
                 if intact < copy.own.len()
                     || (copy.has_tail() && Some(copy.tail.first_cut) <= last_lost)
                 {

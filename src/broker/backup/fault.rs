@@ -73,7 +73,8 @@ pub enum Fault {
 }
 
 impl Fault {
-    /// Whether the backup lacks something, so that no repetition helps, but an older cut may.
+    /// Whether data is missing from the backup or damaged. A retry cannot help then, but an older
+    /// cut may be intact.
     pub fn is_loss(&self) -> bool {
         self.lost_object().is_some() || matches!(self, Self::Gap { .. })
     }

@@ -29,7 +29,7 @@ pub struct Key {
 }
 
 impl Key {
-    /// Blocks on disk I/O.
+    /// Reads the key file. This blocks on disk I/O.
     pub fn read(config: &BrokerConfig) -> Result<Self, Fault> {
         let path = config.backup_key_file.as_str();
         if path.is_empty() {
@@ -45,7 +45,9 @@ impl Key {
         Self::derive(&content, path).ok_or_else(|| unusable(short.to_owned()))
     }
 
-    /// A key that is text stays the same key if an editor changes its encoding or its line ends.
+    /// Derives the cipher and the fingerprint from the content of the key file. If that is text,
+    /// its encoding and whitespace are ignored, so that saving it in an editor does not change the
+    /// key.
     fn derive(content: &[u8], path: &str) -> Option<Self> {
         let text = String::from_iter(encoding::decode(content).text.split_whitespace());
         let is_text = text.bytes().all(|it| it.is_ascii_graphic());

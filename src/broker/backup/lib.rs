@@ -1,9 +1,11 @@
 //! A continuous backup of the whole cluster in the store of tiered storage, and the restore from it.
 //! A node without `backup.enable` runs nothing of this.
 //!
-//! A *cut* is the state of the cluster at one moment: its metadata, the bounds of each log, and the
-//! objects with their batches. Each broker writes the new batches of all partitions that it leads into
-//! one *pack*, so the requests grow with bytes and not with partitions. The cut is written last.
+//! A *cut* is a consistent snapshot of the cluster: its metadata, the start and end offset of each
+//! log, and the names of the objects that contain the record batches. In each *round*, every broker
+//! writes the new batches of all partitions that it leads into one *pack*, so the number of
+//! requests grows with the bytes and not with the partitions. The cut is written last, after all
+//! packs that it names. `docs/internals/backup-cut.md` explains why a cut is consistent.
 //!
 //! - `cut`: what a cut contains.
 //! - `catalog`: the names of objects, and which of them may be deleted.

@@ -28,15 +28,16 @@ use barnabas_replica::manager::ReplicaManager;
 use barnabas_tiered_storage::objects::{BACKUP_FOLDER, parse_key};
 use barnabas_tiered_storage::owner::{Mark, Owner};
 
-/// In each data directory during a restore. It keeps the node from starting, and lets the next attempt
-/// empty the directory.
+/// A file that each data directory contains during a restore. It prevents the node from starting,
+/// and allows the next attempt to empty the directory.
 pub const UNFINISHED_FILE: &str = "restore-unfinished";
-/// What a new file system has.
+/// The only entry of a newly created file system, which still counts as empty.
 const LOST_AND_FOUND: &str = "lost+found";
 
 /// A cluster that is about to be restored.
 pub struct Founding {
-    /// The chosen cut as the first of a new generation, with the writer of the newest cut.
+    /// The chosen cut, relabelled as the first of a new generation. Its `writer` is that of the
+    /// newest cut in the store, which is the process to ask whether the former cluster still runs.
     pub cut: Cut,
     pub image: Arc<MetadataImage>,
     pub layout: Layout,
@@ -44,7 +45,8 @@ pub struct Founding {
 }
 
 impl Founding {
-    /// `catalog` lists the whole store.
+    /// Decides the founding cut and the metadata, without changing anything. `catalog` must list
+    /// the whole store.
     pub async fn plan(
         (archive, catalog): (&Archive, &Catalog),
         mut cut: Cut,
@@ -52,6 +54,10 @@ impl Founding {
         cluster_id: String,
         is_rehearsal: bool,
     ) -> Result<Self, Fault> {
+        // Clients that outlive the restore remember leader epochs and producer ids, also from after
+        // the chosen cut. The new counters therefore start from those of the newest cut, and jump
+        // far enough to pass anything that was used after it. Each later generation whose cuts are
+        // unreadable has made such a jump too.
         let newest = archive.read_newest(catalog).await?.unwrap_or_default();
         let last = catalog.cuts.last().map_or(cut.id, |it| it.id);
         let jumps = 1 + last.generation - newest.id.generation;
@@ -93,7 +99,8 @@ impl Founding {
         })
     }
 
-    /// Blocks on disk I/O at times.
+    /// Fills the data directories of this node, and then transfers the store to the new cluster.
+    /// Parts of this block on disk I/O.
     pub async fn execute(
         &self,
         archive: &Archive,
@@ -114,6 +121,8 @@ impl Founding {
             self.load_replicas(archive, config, &identity, progress)
                 .await?;
         } else {
+            // A controller has no replicas to load. It reads all packs anyway, so that damage is
+            // found before the store changes its owner.
             let (nowhere, _) = tokio::sync::mpsc::channel(1);
             Selection::new(cut, None)
                 .read(archive, nowhere, progress)
@@ -133,12 +142,15 @@ impl Founding {
                 id: cut.mark_id,
                 written_ms: clock::wall_ms(),
             };
+            // The owner changes first, which ends the cuts and deletions of the former cluster. The
+            // founding cut follows; brokers load their replicas from it.
             with_retries(|| async {
                 Ok(Owner::hand_over(&archive.objects, &cut.cluster_id, cut.store_id, mark).await?)
             })
             .await?;
             with_retries(|| archive.write_cut(cut)).await?;
-            // Until then the former owner could still delete what had expired.
+            // Until the transfer, the former cluster could still delete the chosen cut as expired.
+            // So the packs are checked once more before the node is allowed to start.
             let catalog = with_retries(|| archive.list(BACKUP_FOLDER)).await?;
             Selection::new(cut, None).check_packs(&catalog)?;
         }
@@ -151,7 +163,8 @@ impl Founding {
         Ok(())
     }
 
-    /// Reads the logs of the other brokers too, since damage must show before the cluster exists.
+    /// Loads the replicas of this node. It also reads the batches of all other partitions, because
+    /// damage must be found before the cluster exists.
     async fn load_replicas(
         &self,
         archive: &Archive,
@@ -178,8 +191,8 @@ impl Founding {
     }
 }
 
-/// The remote segments that are newer or older than the cut. The restored cluster deletes them when the
-/// cuts of its predecessor have expired.
+/// The remote segments in the store that the cut does not name. Other cuts may need them, so the
+/// restored cluster deletes them only when the cuts of its predecessor have expired.
 fn unused_segments(cut: &Cut, catalog: &Catalog) -> Vec<RemoteLogSegmentMetadataRecord> {
     let mut seen = BTreeSet::from_iter(
         cut.logs

@@ -1,7 +1,8 @@
 //! Fills the replicas of a broker from the cut of a restore, while the broker is still fenced.
 //!
-//! That applies to the partitions that have had no leader since the restore, so whichever replica is
-//! elected has all records. Each loads the same bytes. Later replicas copy the log from its leader.
+//! Only partitions that have had no leader since the restore are loaded. Every replica of those
+//! gets the same bytes, so whichever is elected has all records. A replica that starts after the
+//! first election copies the log from its leader as usual.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -37,16 +38,21 @@ use barnabas_tiered_storage::owner::{MARK_PARTITION, mark_record};
 
 const LOGGER: &str = "barnabas::backup";
 
-/// In the directory of the metadata: the epoch of a restore, and `loading` or `loaded`.
+/// A file in the metadata directory. It contains the leader epoch that identifies a restore, and
+/// then `loading` or `loaded`.
 const STATE_FILE: &str = "restore-state";
 const LOADING: &str = "loading";
 const LOADED: &str = "loaded";
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(5);
-/// Each log syncs a few files, and a disk does many syncs at once.
+/// The number of logs that are written concurrently. Each syncs a few files, and a disk can do many
+/// syncs at once.
 const THREADS: usize = 8;
 
-/// Must precede the opening of the logs, which would set aside or truncate those of the former cluster.
-/// `used_dir` is a directory with logs. Unless this restore has written them, they may be newer than the backup.
+/// Records that this restore uses the disks of the broker, and fails if they have logs of the
+/// former cluster, which may be newer than the backup. `used_dir` is a directory that contains
+/// logs.
+///
+/// This must run before the logs are opened, which would truncate them or set them aside.
 pub async fn claim_disks(
     config: &BrokerConfig,
     restore: &Restore,
@@ -177,6 +183,8 @@ impl Loader {
         selection: &Selection<'_>,
         progress: Progress<'_>,
     ) -> Result<(), Fault> {
+        // The state becomes `loaded` only after all logs are synced. After a crash before that, the
+        // next start empties the logs and loads them again.
         self.state.write(LOADING).await?;
         let replicas = self.replicas.clone();
         let _ = tasks::spawn_blocking(move || replicas.dirs().sync_new_logs()).await;
@@ -234,7 +242,8 @@ impl Loader {
         self.state.write(LOADED).await
     }
 
-    /// Works on those of the partitions that are loaded here, side by side.
+    /// Runs `work` on several threads for each item whose partition this broker loads, and ignores
+    /// the other items.
     async fn for_each<T: Send + Sync + 'static>(
         &self,
         items: BTreeMap<PartitionKey, T>,
@@ -261,7 +270,9 @@ impl Loader {
         .await
     }
 
-    /// The batches of `__remote_log_metadata`: the mark that the owner of the store names, and the segments.
+    /// Builds the content of `__remote_log_metadata`: the marker record by which the store
+    /// identifies its new owner, and the records of the remote segments. Times and ids come from
+    /// the cut, so all replicas build the same bytes.
     fn list_of_segments(&self, cut: &Cut) -> BTreeMap<PartitionKey, Vec<Bytes>> {
         let Some(list) = self.image.topics.topic_by_name(REMOTE_LOG_METADATA_TOPIC) else {
             return BTreeMap::new();
@@ -304,7 +315,8 @@ impl Loader {
     }
 }
 
-/// No producer outlasts a restore, and the remote part has no open transaction.
+/// The state of a log before its first loaded batch. It has no producers, because they must all
+/// restart after a restore, and remote segments contain no open transaction.
 fn history_of(log: Option<&SavedLog>) -> History {
     let (log_start, end_offset, epochs) = log
         .map(|it| (it.log_start, it.copy.start, it.epochs()))
@@ -329,7 +341,9 @@ pub(super) struct Ending {
 }
 
 impl Ending {
-    /// An empty batch if the last records were removed, and a marker that aborts each open transaction.
+    /// The batches that end a restored log. If compaction has removed its last records, an empty
+    /// batch restores the end offset, so that no offset is used twice. Then a marker aborts each
+    /// open transaction.
     pub(super) fn batches(&self, partition: &Partition) -> Vec<u8> {
         let log_end = partition.reader().log_end_offset();
         let mut bytes = Vec::new();
@@ -339,6 +353,8 @@ impl Ending {
                 built(BatchBuilder::new(self.end - 1).leader_epoch(self.last_epoch.max(latest)));
         }
         let mut open = partition.with_log(|log| log.open_transactions_below(i64::MAX));
+        // Every replica appends these markers by itself, so their order must be the same
+        // everywhere.
         open.sort_by_key(|it| it.producer_id);
         for (it, offset) in open.into_iter().zip(log_end.max(self.end)..) {
             let abort = ControlRecord::EndTransaction {

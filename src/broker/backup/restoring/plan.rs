@@ -24,10 +24,11 @@ const INTERNAL_REPLICAS: usize = 3;
 
 /// The nodes of the restored cluster.
 pub struct Layout {
-    /// Both in ascending order.
+    /// The ids of the controllers, in ascending order.
     pub voters: Vec<NodeId>,
+    /// The ids of the brokers, in ascending order.
     pub brokers: Vec<NodeId>,
-    /// `default.replication.factor`
+    /// The value of `default.replication.factor`.
     pub default_replicas: usize,
 }
 
@@ -40,7 +41,9 @@ impl Layout {
             .collect()
     }
 
-    /// The replicas of the partition with this number. The same brokers keep theirs, and so their racks.
+    /// Chooses the replicas of a partition. `number` counts all partitions of the cluster, and
+    /// spreads the leaders. If the broker ids are the same as before, the assignment is kept, and
+    /// with it the spread over racks.
     fn place(
         &self,
         topic: &str,
@@ -56,7 +59,8 @@ impl Layout {
         } else {
             self.default_replicas
         };
-        // A topic that was on all brokers may have had so few replicas only for want of more.
+        // A topic that had a replica on every broker may have been limited by the size of the
+        // former cluster. On a larger one it gets the usual replication factor.
         let count = replicas.len().max(if replicas.len() == former.len() {
             usual
         } else {
@@ -71,6 +75,8 @@ impl Layout {
         brokers.take(count.min(self.brokers.len())).collect()
     }
 
+    /// Whether a stored option applies to the restored cluster. Replication throttles, the options
+    /// of absent brokers and those that describe a former machine do not.
     fn keeps(&self, option: &ConfigRecord) -> bool {
         if option.resource_type != ResourceType::Broker.code() || option.resource_name.is_empty() {
             return !option.name.ends_with(".replication.throttled.replicas");
@@ -117,7 +123,9 @@ impl Layout {
                 it.leader_epoch = leader_epoch;
                 it.partition_epoch = PartitionEpoch(leader_epoch.0);
                 if !cut.is_complete {
-                    // Groups may be beyond the end of the log, which is mended as after such an election.
+                    // In an incomplete cut, the offset of a group may be beyond the end of its
+                    // partition. An unclean election has the same effect, so recording one makes
+                    // the group coordinator lower such offsets.
                     it.unclean_elections.push(UncleanElection {
                         leader_epoch: LeaderEpoch(leader_epoch.0 + 1),
                         timestamp: now_ms,

@@ -20,16 +20,17 @@ use barnabas_tiered_storage::list::state::RemoteSegment;
 use barnabas_tiered_storage::objects::{self, INDEXES, LOG};
 
 const DOWNLOADS: usize = 8;
-/// The pauses before the repetitions of a download. One failure must not undo hours of a restore.
+/// The delays before the retries of a request to the store. One failure must not undo hours of a
+/// restore.
 const RETRY_SECONDS: [u64; 5] = [1, 2, 4, 8, 16];
 
-/// The next batches of some logs, each with its place in the selection.
+/// The next batches of some logs, each with the index of its log in [`Selection::logs`].
 pub type Batches = Vec<(usize, Bytes)>;
 
-/// Receives the bytes that are read, and those of all objects.
+/// A callback that receives the number of bytes read so far, and the total.
 pub type Progress<'a> = &'a (dyn Fn(i64, i64) + Sync);
 
-/// Some logs of a cut.
+/// The logs of a cut that are to be checked or downloaded.
 pub struct Selection<'a> {
     pub cut: &'a Cut,
     pub logs: Vec<&'a SavedLog>,
@@ -48,7 +49,8 @@ impl<'a> Selection<'a> {
         }
     }
 
-    /// The packs in the order of their offsets, each with the place of its log unless it is shared.
+    /// The packs to read, in an order in which each log gets its batches by ascending offset. An
+    /// own pack comes with the index of its log.
     fn packs(&self) -> Vec<(Pack, Option<usize>)> {
         let own = self
             .logs
@@ -71,7 +73,7 @@ impl<'a> Selection<'a> {
         self.packs().iter().try_for_each(|it| catalog.check(&it.0))
     }
 
-    /// The same for the remote segments of tiered topics.
+    /// Checks that the remote segments of tiered topics exist, and have their sizes.
     pub fn check_segments(&self, catalog: &Catalog) -> Result<(), Fault> {
         for log in &self.logs {
             log.check_remote_part()?;
@@ -91,8 +93,8 @@ impl<'a> Selection<'a> {
         Ok(())
     }
 
-    /// Downloads the copies, and fails unless each has all its offsets. `out` gets their batches, if it
-    /// has a receiver.
+    /// Downloads the copies and sends their batches to `out`. Fails if any offsets of a copy are
+    /// missing. To only verify the backup, drop the receiver of `out`.
     pub fn read(
         &'a self,
         archive: &'a Archive,
@@ -128,6 +130,9 @@ impl<'a> Selection<'a> {
                 let mut batches = Batches::new();
                 done += ((object.len() + key::OVERHEAD) as u64).cast_signed();
                 while let Some(slice) = Slice::take(&mut object) {
+                    // A shared pack also has slices of other logs and of tails that were replaced
+                    // since, and any pack can have slices below the present start of its log. All
+                    // those are skipped.
                     let at = owner.or_else(|| tails.get(&slice.tail).copied());
                     let Some(at) = at.filter(|at| slice.offsets.end > ends[*at]) else {
                         continue;
@@ -149,7 +154,7 @@ impl<'a> Selection<'a> {
         })
     }
 
-    /// The same for the remote segments, which precede the copies.
+    /// Downloads the remote segments, which precede the copies, and sends their batches to `out`.
     pub async fn read_segments(
         &self,
         archive: &Archive,

@@ -19,16 +19,19 @@ use barnabas_protocol::records::any_batch::{AnyBatch, AnyBatches};
 use barnabas_replica::partition::{Partition, commit};
 
 const COMMIT_TIMEOUT: Duration = Duration::from_secs(10);
-/// Sets the saved producers apart from the running ones, whose first batches would pass for repetitions.
+/// Is set in the producer id of every restored batch. The original producer may still be running,
+/// and its next batches would otherwise be taken for duplicates or refused as out of order.
 const SAVED_PRODUCER_BIT: i64 = 1 << 62;
-/// Leaves room for all records that can follow.
+/// Requests with higher offsets are refused, so that later appends cannot overflow.
 const OFFSET_MAX: i64 = 1 << 62;
 
 message! {
+    /// A request that appends restored batches to one partition.
     pub struct Append {
         topic: TopicId,
         partition: i32,
-        // The offset after the batches of the earlier requests, which the log must have.
+        // The end offset of the batches in earlier requests. A log that ends before it has lost
+        // some of them, and refuses this request.
         after: i64,
         batches: Bytes,
         // Only in the last request of a partition, which has no batches: the bounds of its log.

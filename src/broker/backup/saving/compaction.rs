@@ -7,34 +7,51 @@
 use super::messages::Position;
 use crate::cut::LogCopy;
 
-/// The oldest backup for which `delete.retention.ms` counts as proof, since that option can change.
+/// `delete.retention.ms` proves that no tombstone was removed only if the copy was up to date at
+/// most this long ago. The option can change, so its present value proves nothing about a longer
+/// time.
 const AGE_MAX_MS: i64 = 5 * 60_000;
-/// Allows for the duration of a round, and for the clocks of other replicas.
+/// The lowest `delete.retention.ms` that counts as such proof. The margin allows for the duration
+/// of a round, and for the clocks of former leaders.
 const DELETE_RETENTION_MIN_MS: i64 = 3 * AGE_MAX_MS;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Verdict {
+    /// The batches can be added to the copy.
     Fits,
-    /// The batches may fit the next cut.
+    /// The batches do not fit this cut, but may fit the next one.
     Later,
+    /// The copy may have missed a tombstone, so the whole log must be copied again.
     BeginAgain,
 }
 
-/// What is known after the batches were read.
+/// The state of the cleaner, read after the batches, so that it includes every compaction that can
+/// have changed them.
 #[derive(Clone, Copy)]
 pub(super) struct Cleaner {
     /// Rises at the start and at the end of each compaction, so it is odd during one.
     pub(super) compactions: i64,
     pub(super) delete_retention_ms: i64,
+    /// The time since the copy was last known to be up to date.
     pub(super) backup_age_ms: i64,
 }
 
 pub(super) fn judge(copy: &LogCopy, position: &Position, cleaner: Cleaner) -> Verdict {
+    // No tombstone can be missing if the cleaner has not run since the copy began. The counter is
+    // local to a broker's process, so it is comparable only within one leader epoch.
     let is_unchanged = cleaner.compactions % 2 == 0
         && (copy.first_epoch, copy.first_compactions) == (position.epoch, cleaner.compactions);
+
+    // Otherwise the tombstones must be too young to be removed. Those that the copy still lacks
+    // were written after it was last up to date, and the cleaner keeps each for
+    // `delete.retention.ms`.
     let has_all_tombstones = copy.was_whole
         && cleaner.backup_age_ms <= AGE_MAX_MS
         && cleaner.delete_retention_ms >= DELETE_RETENTION_MIN_MS;
+
+    // A compaction that was already running when the end of the cut was read (an odd counter) has
+    // only seen records below that end. One that began later may have removed a value in favor of a
+    // newer one, which this cut would not contain.
     let has_begun_since_cut = cleaner.compactions > position.compactions + position.compactions % 2;
     if !is_unchanged && !has_all_tombstones {
         Verdict::BeginAgain

@@ -1,8 +1,11 @@
 //! A leader continues the copies of its logs up to the ends of a cut.
 //!
-//! A round has a time limit, and the next one goes on where it has ended, so a large first backup
-//! survives restarts. Spare time *renews* copies: it moves old tails out of the shared packs, and copies
-//! compacted logs anew. That frees the packs, and with them the records that were deleted.
+//! A round has a time limit, and the next one continues where it has ended, so a large first backup
+//! survives restarts.
+//!
+//! A shared pack can be deleted only when no partition needs it any more. Spare time is therefore
+//! used to *renew* copies: old tails are written again, and compacted logs are copied from their
+//! start. That frees the old packs, and with them the records that were deleted since.
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -30,27 +33,40 @@ use barnabas_replica::partition::Partition;
 const LOGGER: &str = "barnabas::backup";
 
 const REPORT_INTERVAL: Duration = Duration::from_secs(600);
+/// The time for which a leader copies new batches in one round.
 const TIME_MAX: Duration = Duration::from_secs(15);
-/// Renewals write each byte once more, so they get this time and as much as the new batches have taken.
+/// The time for renewals in a round. They write every byte a second time, so to keep up they also
+/// get as much time as the new batches have taken.
 const RENEWAL_TIME: Duration = Duration::from_secs(4);
-/// They get no such extra time once the age of the backup exceeds the interval by this much.
+/// Renewals get that extra time only as long as the age of the backup exceeds `backup.interval.ms`
+/// by less than this.
 const DELAY_MAX: Duration = Duration::from_secs(25);
-/// How long segments stay as they are for an unfinished copy, beyond the interval of the cuts.
+/// For how long, in addition to `backup.interval.ms`, an unfinished copy *pins* its log, which
+/// suspends compaction and the deletion of segments.
 const PIN_TIME: Duration = Duration::from_secs(40);
-/// A log is compacted all the same when it has grown by half and by this much, or a slow store would
-/// fill the disk.
+/// The pin of a compacted log is no longer extended once the log has grown by half plus this many
+/// bytes since its copy began. Otherwise a slow store would fill the disk.
 const PINNED_GROWTH_BYTES: i64 = 256 << 20;
-/// The backlog from which a log gets packs of its own at once, and the same for a renewal. Each cut
-/// lists all of them, so they must not be small.
+/// A log without a tail gets packs of its own if it has this many bytes to copy. The second
+/// constant is the same limit for a renewal. Every cut lists all own packs, so they must not be
+/// small.
 const OWN_BYTES_MIN: u64 = 64 << 20;
 const RENEWED_BYTES_MIN: u64 = 4 << 20;
+/// The size at which an own pack is closed. Retention can free a copy only in whole packs.
 const OWN_BYTES_MAX: i64 = 1 << 30;
-/// A copy is renewed early if it exceeds twice its log by this much, which a restore would have to load.
+/// A copy is renewed early if it is larger than twice its log plus this many bytes, because a
+/// restore would have to download all of it.
 const WASTE_BYTES_MAX: i64 = 64 << 20;
 
 impl Backup {
+    /// Executes the step `Save` on a leader. It responds only after all its objects are in the
+    /// store, so the cut never names a pack that is still being uploaded.
     pub(super) async fn save(&self, Save { context, mut tasks }: Save) -> Result<Saved, Fault> {
         let schedule = self.schedule(&context, &tasks).await;
+
+        // The channel holds one object, so reading waits for the uploads and memory stays bounded.
+        // If an upload fails, the whole step fails: the updated copies are discarded, and the
+        // coordinator keeps those of the previous cut.
         let (sender, uploads) = mpsc::channel(1);
         let shared = PackWriter::new(context.cut, sender);
         let copier = Copier {
@@ -88,7 +104,7 @@ impl Backup {
         let mut backlog_bytes = 0;
         for Task { position, log } in tasks {
             let start = log.copy.end.max(position.local_start);
-            // The copy of this log meets the same faults, and reports them.
+            // Errors are ignored here. Copying this log runs into the same ones, and reports them.
             if start < position.end
                 && !spare_time.is_zero()
                 && let Ok(source) = self.source(*position)
@@ -116,6 +132,7 @@ impl Backup {
     }
 }
 
+/// The state of one `Save` step, which copies the logs of this leader one after the other.
 struct Copier<'a> {
     backup: &'a Backup,
     context: Context,
@@ -136,7 +153,8 @@ impl Copier<'_> {
         let mut saved = Saved::default();
         let begun = clock::now();
         let mut whole = Vec::new();
-        // Copies that only need their newest batches must not fall behind a large one.
+        // Logs that were up to date before come first. Otherwise the first copy of one large log
+        // could use up the time of every round.
         tasks.sort_by_key(|it| !it.log.copy.was_whole);
         for Task { position, log } in tasks {
             match self.continue_log(*position, log).await {
@@ -150,7 +168,8 @@ impl Copier<'_> {
             }
         }
         if !saved.is_out_of_time {
-            // The objects of renewals queue behind the paced ones, so their time begins after those.
+            // The objects of renewals are uploaded after the new batches, whose uploads are spread
+            // over time. The time for renewals therefore begins when the last of those is due.
             let busy = clock::now() - begun;
             let start = clock::now().max(self.paced_until);
             let age = Duration::from_millis(self.context.age_ms.unsigned_abs()) + (start - begun);
@@ -158,6 +177,8 @@ impl Copier<'_> {
             self.deadline = start + spare.min(RENEWAL_TIME + busy).clamp(RENEWAL_TIME, TIME_MAX);
         }
         self.is_renewing = true;
+        // Unfinished renewals come first, and then the oldest tails, which keep the most shared
+        // packs alive.
         whole.sort_by_key(|(_, log)| (log.renewal.is_empty(), log.copy.tail.since_ms));
         for (source, log) in whole {
             // A renewal that fails keeps its progress, or each round would upload the same batches again.
@@ -175,11 +196,13 @@ impl Copier<'_> {
         }
     }
 
-    /// The last cut before a stop does not wait for renewals.
+    /// Whether the round may copy more. The last cut before a stop does not wait for renewals.
     fn has_time(&self) -> bool {
         clock::now() < self.deadline && !(self.is_renewing && *self.backup.is_stopping.borrow())
     }
 
+    /// Adds the new batches of a log to its copy. `log.is_behind` stays set unless the copy reaches
+    /// the end of the cut.
     async fn continue_log(
         &mut self,
         position: Position,
@@ -198,8 +221,8 @@ impl Copier<'_> {
         Ok(source)
     }
 
-    /// Drops what the log no longer has on its disk, and notes its remote segments. Returns false if
-    /// they have changed since the cut.
+    /// Shortens the copies to what the log still has on its disk, and records the remote segments
+    /// that precede them. Returns `false` if those segments no longer match the bounds of this cut.
     async fn fit_to_log(&self, source: &Source, log: &mut SavedLog) -> Result<bool, Fault> {
         let Source {
             partition,
@@ -207,16 +230,24 @@ impl Copier<'_> {
         } = source;
         let tiered = &self.backup.tiered;
         let epochs = partition.reader().epochs();
+
+        // The leadership is checked after the epochs were read. A replica truncates its log only as
+        // a follower, so they are those of the log whose end was reported for this cut.
         partition.check_leader(position.epoch)?;
         let has_prefix = |end: i64, epoch| {
             end <= position.end && epochs.epoch_at(end - 1).map_or(-1, |it| it.0) == epoch
         };
-        // Each replica deletes segments by itself, so a new leader may begin earlier than the last one.
+        // Each replica applies retention by itself, so the log of a new leader may begin earlier
+        // than that of the last one. The saved start is kept then, or the whole log would be copied
+        // again for a few expired records.
         let is_continued = !log.copy.is_empty() && has_prefix(log.copy.end, log.copy.last_epoch);
         let log_start = position
             .log_start
             .max(if is_continued { log.log_start } else { 0 });
         let mut start = position.local_start.max(log_start);
+
+        // For the same reason, a new leader of a tiered topic may have local segments from before
+        // the start of the copy. They need no copy if the remote segments contain their records.
         if is_continued
             && start < log.copy.start
             && partition.reader().config().tiering.is_some()
@@ -228,8 +259,12 @@ impl Copier<'_> {
             start = log.copy.start;
         }
         let (remote, has_all) = tiered.segments_with(partition, log_start..start).await?;
+        // Retention may have deleted remote segments since the start offset was read. The log is
+        // then left to the next round, which reads a newer start.
         let has_expired = !has_all && partition.reader().log_start_offset() > log_start;
-        // After an unclean election, a segment can end in records that the log has given up.
+        // A remote segment that reaches beyond the end of the cut would restore records that do not
+        // belong to it. That does not apply if an unclean election has removed those records from
+        // the log, because the leader epochs then exclude them.
         let entries = epochs.entries();
         if has_expired
             || remote.iter().any(|it| {
@@ -258,6 +293,8 @@ impl Copier<'_> {
         Ok(true)
     }
 
+    /// Continues or begins the renewal of a copy. The old copy stays in use until the new one has
+    /// reached the same end.
     async fn renew(&mut self, source: &Source, log: &mut SavedLog) -> Result<(), Fault> {
         if log.renewal.is_empty() && self.has_time() {
             log.renewal.extend(self.due_renewal(source, &log.copy));
@@ -270,13 +307,15 @@ impl Copier<'_> {
         Ok(())
     }
 
-    /// The part of a copy with which its renewal begins, if one is due.
+    /// If a renewal is due, returns the part of the copy that it keeps: nothing for a compacted
+    /// log, and otherwise the own packs.
     fn due_renewal(&self, source: &Source, copy: &LogCopy) -> Option<LogCopy> {
         let size = source.size();
         let context = &self.context;
         let is_wasteful = |bytes| bytes > 2 * size + WASTE_BYTES_MAX;
         let was_compacted = source.is_compacted() && copy.batch_bytes > size;
-        // Packs that are newer than the last change have nothing that was deleted, so an idle cluster rests.
+        // A tail that was begun after the last change of the cluster is only in packs without
+        // deleted records. It is not renewed again, so that an idle cluster stops writing.
         let is_old =
             copy.has_tail() && copy.tail.since_ms < context.renew_before_ms.min(context.changed_ms);
         if was_compacted
@@ -288,7 +327,9 @@ impl Copier<'_> {
         }
     }
 
-    /// A pin interrupts a running compaction, so the retries at a failing store set none.
+    /// Suspends compaction and the deletion of segments until the next round can continue the copy.
+    /// A pin interrupts a running compaction, so none is set while uploads fail: the retries would
+    /// keep the log from ever being compacted.
     fn pin(&self, source: &Source) {
         if *self.backup.successes.lock() == 0 {
             return;
@@ -298,7 +339,8 @@ impl Copier<'_> {
             .pin_segments(Some(clock::now() + self.backup.interval() + PIN_TIME));
     }
 
-    /// Adds batches to a copy, and returns whether it has reached the end. It is valid also after a fault.
+    /// Adds batches to a copy, and returns whether it has reached the end of the cut. After an
+    /// error, the copy still describes exactly the batches that were added.
     async fn extend(
         &mut self,
         source: &Source,
@@ -306,14 +348,22 @@ impl Copier<'_> {
         own_bytes_min: u64,
     ) -> Result<bool, Fault> {
         let end = source.position.end;
+
+        // A copy starts over at most once in a round, and not at all if it has only just begun.
+        // While a compaction runs, every further attempt would fail in the same way.
         let mut may_begin_again = !copy.is_empty();
         let has_news = copy.end < end;
         while copy.end < end && self.has_time() {
             let is_affordable =
                 copy.is_empty() || source.size() < copy.first_size * 3 / 2 + PINNED_GROWTH_BYTES;
+
+            // The first copy of a compacted log is valid only if the cleaner does not run until it
+            // is finished (see `compaction`), and that can take several rounds.
             if !copy.was_whole && source.is_compacted() && is_affordable {
                 self.pin(source);
             }
+            // A restore reads the own packs of a log before its tail, so no own pack can follow a
+            // tail.
             let verdict = if !copy.has_tail() && source.bytes_from(copy.end).await? >= own_bytes_min
             {
                 self.add_own_pack(source, copy).await?
@@ -351,6 +401,7 @@ impl Copier<'_> {
         {
             result = self.add_slice(source, copy, Some(&mut own)).await;
         }
+        // The pack is recorded even after an error, because the copy already includes its batches.
         let pack = Some(own.finish().await).filter(|it| it.objects > 0);
         let end = copy.end;
         let last_epoch = copy.last_epoch;
@@ -383,7 +434,9 @@ impl Copier<'_> {
             .reader()
             .epoch_at(slice.offsets.end - 1)
             .map_or(-1, |it| it.0);
-        // A follower may have truncated the log during the read.
+        // If this replica became a follower during the read, its log may have been truncated and
+        // written again. The check comes after the read, so success proves that it was the leader
+        // throughout.
         partition.check_leader(position.epoch)?;
         if copy.is_empty() {
             copy.first_size = source.size();
@@ -391,6 +444,9 @@ impl Copier<'_> {
             copy.first_epoch = position.epoch;
             copy.first_compactions = position.compactions;
         }
+
+        // Batches without gaps are as they were produced, so they always fit. Only where the
+        // cleaner has removed records can the copy miss a tombstone or the last value of a key.
         if has_gaps && source.is_compacted() {
             let cleaner = Cleaner {
                 compactions: partition.compactions(),
@@ -428,11 +484,12 @@ impl Source {
         self.partition.reader().size().cast_signed()
     }
 
+    /// Whether the cleaner may have removed records, also if `cleanup.policy` has changed since.
     fn is_compacted(&self) -> bool {
         self.partition.reader().config().compact || self.partition.compactions() > 0
     }
 
-    /// About the size of the batches from an offset to the end of the cut.
+    /// The approximate size of the batches from an offset to the end of the cut.
     async fn bytes_from(&self, offset: i64) -> Result<u64, Fault> {
         let log = self.partition.reader();
         let end = self.position.end;
@@ -453,7 +510,8 @@ impl Source {
         )
     }
 
-    /// The first batches of a range, and whether they lack records; `None` if they have left the disk.
+    /// Reads the first batches in a range of offsets. Returns `None` if they are no longer on the
+    /// disk.
     async fn read(&self, offsets: Range<i64>) -> Result<Option<(Slice, bool)>, Fault> {
         let log = self.partition.reader().clone();
         let dir = self.partition.dir();
@@ -471,7 +529,8 @@ impl Source {
     }
 }
 
-/// A damaged batch would show only at a restore, when the intact replicas are gone.
+/// Verifies the checksums and offsets of batches that were read from the disk. A damaged batch
+/// would otherwise be noticed only by a restore, when the intact replicas are gone.
 fn checked_slice(mut bytes: Vec<u8>, offsets: Range<i64>) -> Result<(Slice, bool), Fault> {
     let mut len = 0;
     let mut end = offsets.start;
@@ -491,6 +550,8 @@ fn checked_slice(mut bytes: Vec<u8>, offsets: Range<i64>) -> Result<(Slice, bool
         len = len + batch.bytes().len();
         end = header.next_offset();
     }
+    // The log has no batch in this range, because compaction has removed them all. An empty slice
+    // records that nothing is missing there.
     if bytes.is_empty() {
         end = offsets.end;
         has_gaps = true;

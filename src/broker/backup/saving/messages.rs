@@ -4,16 +4,25 @@ use crate::cut::{CutId, Pack, SavedLog};
 use barnabas_base::{TopicId, Uuid};
 use barnabas_protocol::codec::message;
 
-/// The steps of a round, in their order.
+/// The steps of a round, in their order. The coordinator sends a step to all brokers, and waits for
+/// their responses before it sends the next one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Step {
+    /// Reads the start offset and the leader epoch of every partition.
     Starts,
+    /// Holds back new commits of transactions, and waits for the markers of earlier ones.
     PauseCommits,
+    /// Reads the high watermarks of `__consumer_offsets` and `__share_group_state`.
     EndsOfProgress,
+    /// Reads the high watermarks of the ordinary topics.
     EndsOfRecords,
+    /// Reads the high watermark of the schema registry's topic.
     EndsOfSchemas,
+    /// Lets commits continue, and confirms that they were held back the whole time.
     ResumeCommits,
+    /// Uploads the batches up to those high watermarks.
     Save,
+    /// Distributes the age of the backup, and which remote segments may be deleted.
     Status,
 }
 
@@ -37,11 +46,13 @@ message! {
         id: Uuid,
         key_fingerprint: Uuid,
     } tagged {
-        // A connection may lead to a broker that had the address of this one for a moment.
+        // The broker for which the request is meant, or -1 from an earlier release. A connection
+        // can lead to another broker if it was opened while that one had the address.
         0 receiver: i32 = -1,
     }
 
-    /// The bounds of a log at its leader. `end` is -1 while that cannot serve it.
+    /// The bounds of a log at its leader. `end` is the high watermark, or -1 if the broker should
+    /// lead the partition but cannot report a reliable one yet.
     #[derive(Copy)]
     pub(super) struct Position {
         topic: TopicId,
@@ -53,11 +64,13 @@ message! {
         compactions: i64,
     }
 
+    /// One log for a leader to save: its bounds in this cut, and its copy in the previous one.
     pub(super) struct Task {
         position: Position,
         log: SavedLog,
     }
 
+    /// What all tasks of a round have in common.
     #[derive(Copy)]
     pub(super) struct Context {
         cut: CutId,
@@ -75,6 +88,8 @@ message! {
         tasks: Vec<Task>,
     }
 
+    /// The response to `Save`: the updated copies, and the shared pack that this broker has
+    /// written.
     pub(super) struct Saved {
         logs: Vec<SavedLog>,
         shared: Pack,
@@ -85,7 +100,8 @@ message! {
     #[derive(Copy)]
     pub(super) struct Status {
         age_ms: i64,
-        // No cut needs a remote segment that was given up before this time.
+        // Remote segments whose deletion began before this time are in no kept cut, so their
+        // objects may be deleted.
         released_before_ms: i64,
     }
 }

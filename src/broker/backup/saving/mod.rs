@@ -1,5 +1,5 @@
-//! The work of a running cluster. The leader of the first partition of `__remote_log_metadata`
-//! coordinates it, and all of it runs on one thread of each broker.
+//! Saves a running cluster. The *coordinator* is the leader of partition 0 of
+//! `__remote_log_metadata`. On each broker, all work of the backup runs on one dedicated thread.
 //!
 //! - `service`: the state of a broker, and its answers to the coordinator.
 //! - `messages`: what the two exchange.

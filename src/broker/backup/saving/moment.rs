@@ -1,10 +1,14 @@
 //! Finds bounds of all logs that belong together, although each is read at another instant.
 //!
-//! - No transaction commits meanwhile, and the earlier ones have all their markers. So each is whole,
-//!   or open wherever it has records, and a restore aborts it.
-//! - The progress of groups is read after the starts and before the ends of the logs, so it lies between.
-//! - Schemas are read last, so each record has its own.
-//! - Metadata from after all this must name the same leaders. A replaced one would report an old end.
+//! - No transaction commits while the ends are read, and the earlier commits have all their
+//!   markers. So a transaction is either committed in all its partitions or in none, and a restore
+//!   aborts those that are open.
+//! - The offsets of groups are read after the start offsets and before the end offsets of the other
+//!   logs. So no saved offset is beyond the end of its log, and records that were deleted after the
+//!   offset was read are not dropped from the cut.
+//! - Schemas are read last, so the schema of every saved record is saved too.
+//! - Metadata that is newer than all these reads must still have the same leader epochs. A leader
+//!   that was replaced without noticing would report an outdated end.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -23,13 +27,15 @@ use barnabas_metadata::names::{
 use barnabas_os::random;
 use barnabas_tiered_storage::TieredStorage;
 
+/// The bounds of each partition, from the broker that has reported the highest leader epoch.
 type Reports = BTreeMap<PartitionKey, (NodeId, Position)>;
 
+/// The bounds of all logs for one cut.
 pub(super) struct Moment {
-    /// The brokers that have answered each step.
+    /// The brokers that have responded to every request for bounds so far.
     brokers: BTreeSet<NodeId>,
     pub(super) reports: Reports,
-    /// Why the bounds may not belong together.
+    /// The first reason why the bounds may be inconsistent, which makes the cut incomplete.
     pub(super) flaw: Option<Fault>,
 }
 
@@ -47,7 +53,8 @@ impl Moment {
             flaw: None,
         };
         this.ask_all(backup, Step::Starts, round).await;
-        // Commits must not wait for a cut that cannot be complete.
+        // If a broker or a leader is missing already, the cut cannot become complete. The ends are
+        // still read for an incomplete cut, but commits are not paused for it.
         this.check(image);
         let starts = std::mem::take(&mut this.reports);
         let is_pausing = this.flaw.is_none();
@@ -65,7 +72,9 @@ impl Moment {
             this.ask_all(backup, Step::ResumeCommits, round).await;
         }
         for (key, (_, it)) in &mut this.reports {
-            // A partition that is new since the first step had begun at 0, in epoch 0.
+            // A partition that was created after the first step gets the defaults: it started at
+            // offset 0, in leader epoch 0. If the epoch has changed between the two steps, the
+            // start and the end are from different leaderships, and the report is invalid.
             let first = starts.get(key).map(|it| it.1).unwrap_or_default();
             it.log_start = first.log_start;
             it.local_start = first.local_start;
@@ -86,6 +95,9 @@ impl Moment {
         };
         for (broker, answer) in join_all(self.brokers.clone().into_iter().map(ask)).await {
             let positions = answer.unwrap_or_else(|fault| {
+                // A broker that could not pause its commits in time can still report its ends,
+                // which an incomplete cut uses. After any other failure the broker is not asked
+                // again, so that it delays the round by only one timeout.
                 if [Step::PauseCommits, Step::ResumeCommits].contains(&step) {
                     self.add_flaw(Fault::Commits);
                 } else {
@@ -95,6 +107,7 @@ impl Moment {
                 Vec::new()
             });
             for it in positions {
+                // During a failover, both the old and the new leader may report a partition.
                 let key = (it.topic, it.index);
                 if self
                     .reports
@@ -111,7 +124,11 @@ impl Moment {
         self.flaw.get_or_insert(fault);
     }
 
-    /// Whether the leader of a partition has reported its bounds, or lacks it in its metadata so far.
+    /// Whether these bounds are valid for a partition in its current leader epoch.
+    ///
+    /// A partition without a report counts as empty if it still has its first leader, and that
+    /// broker has responded to all steps. The broker had then not applied the creation of the
+    /// partition when it was asked, so it had accepted no records for it.
     pub(super) fn covers(&self, key: PartitionKey, partition: &Partition) -> bool {
         match self.reports.get(&key) {
             Some((_, it)) => it.end >= 0 && it.epoch == partition.leader_epoch.0,
@@ -119,6 +136,7 @@ impl Moment {
         }
     }
 
+    /// Records a flaw if `image` has a partition without valid bounds.
     pub(super) fn check(&mut self, image: &MetadataImage) {
         for topic in image
             .topics
@@ -137,8 +155,9 @@ impl Moment {
     }
 }
 
-/// The step that reads the ends of a topic. Those of `__transaction_state` only show that no
-/// coordinator has moved during the pause.
+/// The step that reads the ends of a topic. `__transaction_state` is not saved, but its leader
+/// epochs are checked like all others: a transaction coordinator that took over during the pause
+/// could have completed a commit.
 fn step_of(topic: &str) -> Option<Step> {
     match topic {
         REMOTE_LOG_METADATA_TOPIC => None,
@@ -150,7 +169,8 @@ fn step_of(topic: &str) -> Option<Step> {
 
 /// The bounds of the partitions that this broker should lead.
 pub(super) fn positions(tiered: &TieredStorage, step: Step) -> Vec<Position> {
-    // No replica is ahead of this image, so a partition that it lacks has no records here.
+    // This is the newest image on this node, from which the replicas get their changes. A partition
+    // that it lacks therefore has no records here yet.
     let links = &tiered.links;
     let mut positions = Vec::new();
     let image = links.quorum.image().borrow().image.clone();
@@ -170,10 +190,16 @@ pub(super) fn positions(tiered: &TieredStorage, step: Step) -> Vec<Position> {
                 end: -1,
                 ..Position::default()
             };
+
+            // The high watermark of a new leader can be lower than one that its predecessor has
+            // reported (KIP-207). Acknowledged records would then be missing from the cut, so the
+            // end stays -1 until it has caught up.
             if let Some(partition) = links.replicas.partition(topic.id, index)
                 && partition.check_leader(epoch).is_ok()
                 && !partition.is_high_watermark_behind()
             {
+                // The counter is read before the end, so a compaction that it includes cannot have
+                // seen records beyond that end.
                 position.compactions = partition.compactions();
                 position.log_start = partition.reader().log_start_offset();
                 position.local_start = partition.reader().local_start().0;

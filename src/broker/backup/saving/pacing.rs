@@ -10,10 +10,11 @@ use tokio::sync::watch;
 
 use barnabas_os::clock;
 
-/// Pacing takes at most this time, and at most this part of the interval.
+/// The uploads of a round are spread over at most `TIME_MAX`, and over at most `backup.interval.ms`
+/// divided by `INTERVAL_DIVISOR`.
 const TIME_MAX: Duration = Duration::from_secs(5);
 const INTERVAL_DIVISOR: u32 = 4;
-/// The lowest rate. A backlog of less than a second at this rate is not paced.
+/// The lowest upload rate. A backlog that takes less than a second at this rate is sent at once.
 const BYTES_PER_SECOND_MIN: u64 = 1 << 20;
 
 /// When the bytes of a round are due.
@@ -45,7 +46,8 @@ impl Schedule {
         }
     }
 
-    /// When the last of the backlog is due, and all bytes beyond it.
+    /// The time at which the last byte of the backlog is due. Bytes beyond the estimated backlog
+    /// are due then too.
     pub(super) fn end(&self) -> Instant {
         self.start + self.length
     }

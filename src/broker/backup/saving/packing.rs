@@ -19,7 +19,7 @@ use barnabas_tiered_storage::store::Pace;
 const OBJECT_BYTES: usize = 4 << 20;
 /// The most bytes that are read from a log at once, unless a batch is larger.
 pub(super) const SLICE_BYTES: usize = 1 << 20;
-/// The uploads take at most one in so many bytes of the memory of the node.
+/// The objects that are being uploaded take at most the memory of the node divided by this.
 const MEMORY_DIVISOR: usize = 16;
 const CLEANUP_TIMEOUT: Duration = Duration::from_secs(5);
 
@@ -78,7 +78,8 @@ impl PackWriter {
         let object = std::mem::take(&mut self.object);
         self.pack.objects += 1;
         self.pack.bytes += ((object.len() + key::OVERHEAD) as u64).cast_signed();
-        // A failed upload ends the whole round of this broker.
+        // Sending fails only after an upload has failed. `Backup::save` then returns that error and
+        // discards this pack.
         let _ = self.uploads.send((key, object)).await;
     }
 }
@@ -94,6 +95,8 @@ impl Backup {
         let Some(first) = uploads.recv().await else {
             return Ok(());
         };
+        // Each broker has its own options, which may name another store. The coordinator's cut
+        // would then refer to packs that are not in its store.
         if self.tiered.permit_backup(false).await? != store_id {
             return Err(Fault::OtherSettings);
         }
@@ -102,13 +105,15 @@ impl Backup {
             memory::of_node(options.config.node_memory_bytes) / MEMORY_DIVISOR / OBJECT_BYTES;
         let wanted =
             usize::try_from(options.config.remote_log_manager_copier_thread_pool_size).unwrap_or(1);
-        // Uploads that share a slow link all time out, so after a failure they begin with one again.
+        // Many concurrent uploads on a slow link would all time out. After a failure, the
+        // concurrency therefore starts at one, and doubles with each successful round.
         let proven = 2_usize.saturating_pow((*self.successes.lock()).into());
         let all =
             stream::iter([first]).chain(stream::poll_fn(|context| uploads.poll_recv(context)));
         let mut keys = Vec::new();
         let mut next_position = 0;
-        // An object waits before its encryption, and so holds back the reads for later ones too.
+        // An object waits for its turn before it is encrypted. The channel is full meanwhile, so
+        // the disk reads for later objects are spread over time as well.
         let when_due = |upload: Upload| {
             let schedule = schedule.clone();
             let position = next_position;
@@ -128,7 +133,8 @@ impl Backup {
             .try_for_each_concurrent(wanted.min(affordable).min(proven).max(1), write)
             .await;
         if result.is_err() {
-            // No cut will name them, and they may be what fills the store.
+            // No cut will name the objects of this failed round, and they may be what has filled
+            // the store. If they cannot be deleted now, a later sweep does it.
             let _ = clock::timeout(CLEANUP_TIMEOUT, self.archive.objects.delete(keys)).await;
         }
         result

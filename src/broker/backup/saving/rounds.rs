@@ -27,16 +27,18 @@ use barnabas_tiered_storage::owner::Mark;
 const LOGGER: &str = "barnabas::backup";
 
 const RETRY_DELAY: Duration = Duration::from_millis(250);
-/// A failover spoils a round or two, which deserves no line in the log.
+/// This many failures in a row are logged only at debug level, because every failover causes a few.
 const QUIET_FAILURES: u32 = 3;
 const LOG_INTERVAL: Duration = Duration::from_secs(60);
-/// Longer than the work of a round, but shorter than the requests to a hanging store take to fail.
+/// A round that takes this long is logged. Ordinary rounds are shorter, and requests to a hanging
+/// store take much longer to fail.
 const LONG_ROUND: Duration = Duration::from_secs(40);
-/// A copy of the disks that is older than this lacks the mark of the store, and so writes no cut.
+/// How often the coordinator renews the marker record by which the store identifies its cluster. A
+/// cluster on a copy of the disks lacks later markers, and so may write no cuts.
 const MARK_INTERVAL: Duration = Duration::from_secs(300);
 const RENEWAL_AGE_MAX_MS: i64 = 6 * 3_600_000;
 
-/// The id of `__remote_log_metadata`, and the epoch of the cuts of the leader of its first partition.
+/// One period in which a broker is the coordinator.
 pub(super) type Term = (TopicId, i32);
 
 /// What the rounds and the sweeps of a coordinator share.
@@ -44,14 +46,16 @@ pub(super) type Term = (TopicId, i32);
 pub(super) struct Findings {
     /// The last cut that is in the store, or an empty one.
     pub(super) last: Arc<Cut>,
-    /// Its packs that are missing.
+    /// The packs of that cut which a sweep has found missing or with a wrong size.
     pub(super) lost: BTreeSet<Uuid>,
-    /// Whether the store lacks that cut, or has cuts of a later writer.
+    /// Whether the store lacks that cut or has cuts of a later coordinator, so that it must be read
+    /// again.
     pub(super) is_outdated: bool,
-    /// When the coordinator took up the backup in the store.
+    /// When this coordinator last read the store to continue the backup in it.
     pub(super) since: Option<Instant>,
+    /// The oldest cut that the last sweep has kept.
     pub(super) oldest: Option<CutId>,
-    /// No cut has an earlier state of the cluster than that of this time.
+    /// No kept cut contains a state of the cluster from before this time.
     pub(super) oldest_ms: i64,
 }
 
@@ -60,18 +64,22 @@ struct Rounds<'a> {
     term: Term,
     findings: &'a Mutex<Findings>,
     has_new_cut: &'a Notify,
-    /// `None` until the store was read.
+    /// The id of the next cut; `None` until the store has been read.
     next_id: Option<CutId>,
-    /// A cut whose write has failed. It may arrive all the same, so it is repeated until it has: the
-    /// sweep relies on each cut of a writer continuing the one before it.
+    /// A cut that is not known to be in the store yet. A write that has failed may still arrive, so
+    /// the same cut is retried before a new one is taken. Otherwise the store could have two cuts
+    /// that continue the same predecessor, and the sweep would miss the packs of one of them.
     unwritten: Option<Cut>,
     /// A time at which the age of the backup was known, and that age.
     age: Option<(Instant, i64)>,
+    /// When this coordinator last renewed the marker record of the store.
     marked: Option<Instant>,
+    /// Whether a leader has run out of time, so that the next round starts at once.
     is_catching_up: bool,
 }
 
 impl Backup {
+    /// Runs the rounds and the sweeps whenever this broker is the coordinator.
     pub(super) async fn coordinate(&self) {
         let mut metadata = self.tiered.links.metadata.clone();
         let mut failures = Failures::default();
@@ -93,6 +101,9 @@ impl Backup {
                     marked: None,
                     is_catching_up: false,
                 };
+
+                // A change of the leader drops both futures wherever they are. That is as safe as a
+                // crash: a cut is written only after its packs, and is deleted before them.
                 tokio::select! {
                     biased;
                     has_ended = async { metadata.wait_for(|it| self.term_in(&it.image) != Some(term)).await.is_err() } => if has_ended {
@@ -111,7 +122,8 @@ impl Backup {
         }
     }
 
-    /// Fails unless this broker still coordinates the backup.
+    /// Fails unless this broker still coordinates the backup, according to metadata that the
+    /// controller has confirmed after this call began.
     pub(super) async fn prove_term(&self, term: Term) -> Result<(), Fault> {
         let current = self.term_in(&self.tiered.current_metadata().await?.image);
         (current == Some(term))
@@ -146,6 +158,9 @@ impl Rounds<'_> {
         loop {
             let begun = clock::now();
             let interval = self.backup.interval();
+
+            // The request is taken before the round begins. A round that was already running when
+            // it arrived may lack the last records, and must not count as its answer.
             let urgent = self.backup.urgent_round.lock().take();
             let result = tokio::select! {
                 biased;
@@ -162,7 +177,9 @@ impl Rounds<'_> {
                     }
                     interval
                 }
-                // A commit that is stuck must not make all others wait again and again.
+                // One stuck transaction makes every pause last its full second. A quick retry would
+                // delay all other commits again and again, so the next round waits for at least
+                // half an interval.
                 Err(fault @ Fault::Commits) => {
                     clock::now() - begun + failures.add(&fault).clamp(interval / 2, interval)
                 }
@@ -196,7 +213,8 @@ impl Rounds<'_> {
     }
 
     async fn publish_status(&self) {
-        // The brokers that give segments up have other clocks.
+        // The time at which the deletion of a remote segment began comes from the clock of another
+        // broker. This margin allows for the difference.
         let margin_ms = self
             .backup
             .config()
@@ -204,7 +222,9 @@ impl Rounds<'_> {
             .min(millis(MARK_INTERVAL));
         let oldest_ms = {
             let mut findings = self.findings.lock();
-            // A time from before the clock was set back would release all segments at once.
+            // If the clock was set back, this time lies in the future, and would allow the deletion
+            // of segments that new cuts still name. Nothing is released until the next sweep has
+            // computed it again.
             if findings.oldest_ms > clock::wall_ms() {
                 findings.oldest_ms = 0;
             }
@@ -242,6 +262,10 @@ impl Rounds<'_> {
             ..Cut::default()
         });
         let mut newest = catalog.cuts.last().map(|it| it.id).unwrap_or_default();
+
+        // The newest cut is that of another cluster. Unless this cluster has written an earlier
+        // generation, it is probably a new one that was started on emptied disks, and must not bury
+        // the backup under its own cuts.
         if last.list_id != list_id && !self.has_own_generation(&catalog).await? {
             self.age = None;
             return Err(Fault::OtherCluster);
@@ -253,12 +277,20 @@ impl Rounds<'_> {
             id: last.mark_id,
             written_ms: 0,
         };
+
+        // A copy may be continued only if this cluster's logs have the same history. That is ruled
+        // out or unproven if the newest cut is of another cluster, of a newer generation than the
+        // last readable cut, of a leader epoch that this cluster has not reached, or names a marker
+        // record that this cluster lacks.
         let is_own = last.list_id == list_id
             && newest.generation == last.id.generation
             && newest.epoch <= epoch
             && (mark.offset < 0 || tiered.has_mark(mark).await?);
         if !is_own {
-            // The store was taken back from a copy, whose records may differ even in the same leader epoch.
+            // Another cluster has written these cuts, for example one on a copy of the disks. Its
+            // records may differ even at the same offset and leader epoch, so all logs are copied
+            // again in a new generation. A coordinator that has merely been replaced also finds a
+            // later epoch here, which is why it must first prove that it still is the coordinator.
             self.backup.prove_term(self.term).await?;
             newest = CutId {
                 generation: newest.generation + 1,
@@ -285,7 +317,7 @@ impl Rounds<'_> {
             since: Some(clock::now()),
             ..Findings::default()
         };
-        // A full store takes no cut before a sweep.
+        // Start a sweep now, because a full store accepts no cut until one has freed space.
         self.has_new_cut.notify_one();
         Ok(*self.next_id.insert(CutId {
             epoch,
@@ -322,11 +354,13 @@ impl Rounds<'_> {
         self.marked = None;
     }
 
-    /// Fails unless the store has a complete cut of the present state afterwards.
+    /// Takes one cut. Success means that the store has a complete cut of the present state, which
+    /// may be an earlier one if nothing has changed.
     async fn round(&mut self) -> Result<(), Fault> {
         if self.findings.lock().is_outdated {
             self.forget_store();
         }
+        // Finish the write that an earlier round has left open, if there is one.
         self.write_cut().await?;
         let id = match self.next_id {
             Some(id) => id,
@@ -344,6 +378,8 @@ impl Rounds<'_> {
             ..Cut::clone(&last)
         };
         cut.forget(&lost);
+        // Packs are lost, so the last complete cut can no longer be restored, and has no age to
+        // report.
         if cut.logs != last.logs {
             self.age = None;
         }
@@ -353,7 +389,9 @@ impl Rounds<'_> {
         if !cut.has_state_of(&last) {
             cut.changed_ms = cut.time_ms;
         }
-        // A new coordinator writes a cut in any case, which ends the deletions of its predecessor.
+        // An idle cluster writes nothing. But a complete cut is written even without a change if
+        // the last one was incomplete, or is that of an earlier coordinator. If that coordinator
+        // still runs, its next sweep sees the later epoch and deletes nothing more.
         let is_outdated = !last.is_complete || last.id.epoch != id.epoch;
         if !cut.has_state_of(&last) || (cut.is_complete && is_outdated) || cut.logs != last.logs {
             self.unwritten = Some(cut);
@@ -362,6 +400,8 @@ impl Rounds<'_> {
             && cut.is_complete
             && findings.oldest == Some(last.id)
         {
+            // The only kept cut still equals the present state. It names no remote segment whose
+            // deletion has begun, so those are released although no new cut is written.
             findings.oldest_ms = cut.time_ms;
         }
         flaw.map_or(Ok(()), Err)?;
@@ -378,7 +418,13 @@ impl Rounds<'_> {
         let saves = self.tasks(cut, &moment, &logs).into_iter();
         let saves = saves
             .map(|(id, save)| async move { (id, backup.ask::<Saved>(id, Step::Save, save).await) });
+
+        // The metadata is confirmed by the controller after all ends were read. If it still has the
+        // reported leader epochs, then each broker really was the leader when it reported. The
+        // confirmation takes a round trip, so it runs beside the uploads.
         let (results, proven) = tokio::join!(join_all(saves), tiered.current_metadata());
+        // A log counts as behind until its leader's response replaces it. If a leader fails, the
+        // cut keeps the copies of the previous cut for its partitions.
         for (key, log) in &mut logs {
             log.is_behind = moment.reports.contains_key(key);
         }
@@ -399,6 +445,9 @@ impl Rounds<'_> {
             .map_err(|fault| moment.add_flaw(fault.into()))
             .unwrap_or_else(|()| tiered.metadata());
         moment.check(&metadata.image);
+
+        // The cut has exactly the partitions of its metadata. The copies of deleted topics are left
+        // out, and a partition that is newer than the reports gets an empty log.
         for topic in metadata
             .image
             .topics
@@ -428,7 +477,8 @@ impl Rounds<'_> {
         })
     }
 
-    /// The work of each leader.
+    /// Builds the `Save` request for each leader. It contains the copies from the previous cut, so
+    /// a leader needs no state of its own, and a new leader continues where the last one stopped.
     fn tasks(
         &self,
         cut: &Cut,
@@ -466,6 +516,7 @@ impl Rounds<'_> {
         saves
     }
 
+    /// Writes the cut in `unwritten`, if there is one. After an error it stays there for a retry.
     async fn write_cut(&mut self) -> Result<(), Fault> {
         let Some(cut) = &mut self.unwritten else {
             return Ok(());
@@ -473,6 +524,8 @@ impl Rounds<'_> {
         let renews_mark = self
             .marked
             .is_none_or(|at| clock::now() >= at + MARK_INTERVAL);
+        // The ownership of the store is checked before every cut, since a restore may have given
+        // the store to another cluster at any time.
         if self.backup.tiered.permit_backup(renews_mark).await? != cut.store_id {
             return Err(Fault::OtherSettings);
         }
@@ -481,7 +534,8 @@ impl Rounds<'_> {
             cut.mark_offset = mark.offset;
             cut.mark_id = mark.id;
         }
-        // Somebody may have emptied the store, which must not wait for the next sweep to show.
+        // If somebody has emptied the store, this cut would name packs that are gone, and only the
+        // next sweep would notice. One request for the previous cut detects that case now.
         let last = self.findings.lock().last.name();
         if last.time_ms > 0
             && self
@@ -529,16 +583,17 @@ struct Failures {
     count: u32,
     since: Option<Instant>,
     logged: Option<Instant>,
-    /// Whether the log has an error, which may be one without a fault.
+    /// Whether an error was logged, either for a fault or for a round that takes too long.
     is_reported: bool,
 }
 
 impl Failures {
-    /// Logs a round that takes too long, unless the log has a cause already. It never ends.
+    /// Logs an error when a round takes too long, unless one was logged already. The future never
+    /// completes.
     async fn report_long_round<T>(&mut self) -> T {
         let begun = clock::now();
         clock::sleep(LONG_ROUND).await;
-        // A fault that ends this round has lasted long enough to be logged.
+        // If this round fails in the end, `add` logs the cause at once.
         self.since.get_or_insert(begun);
         if !std::mem::replace(&mut self.is_reported, true) {
             error!(
@@ -548,7 +603,7 @@ impl Failures {
         std::future::pending().await
     }
 
-    /// Returns the delay of the next attempt.
+    /// Counts and logs a failure, and returns the delay before the next attempt.
     fn add(&mut self, fault: &Fault) -> Duration {
         self.count += 1;
         let since = *self.since.get_or_insert_with(clock::now);

@@ -29,13 +29,16 @@ use barnabas_tiered_storage::TieredStorage;
 
 const LOGGER: &str = "barnabas::backup";
 
-/// Docker kills a container ten seconds after its signal.
+/// How long a stopping node waits for its last cut. Docker kills a container ten seconds after
+/// asking it to stop, and the logs must be closed in that time too.
 const LAST_CUT_TIMEOUT: Duration = Duration::from_secs(3);
-/// Longer than a leader takes for its packs, with the deadlines of the store.
+/// The timeout of the step `Save`. It is longer than a leader can take with all timeouts of the
+/// store.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(300);
-/// The time for a step that needs no store.
+/// The timeout of the other steps, which do not access the store.
 const STEP_TIMEOUT: Duration = Duration::from_secs(5);
-/// Commits go on after this time, whatever has become of the coordinator.
+/// A broker resumes commits after this time by itself, so a coordinator that has crashed or hangs
+/// cannot block transactions.
 const PAUSE_MAX: Duration = Duration::from_secs(1);
 const WAITING_JOBS_MAX: usize = 16;
 
@@ -48,23 +51,26 @@ pub struct Backup {
     transactions: Arc<TxnCoordinator>,
     brokers: LeaderConnections,
     jobs: mpsc::Sender<Job>,
-    /// The round for which commits wait, and the signal that lets them go on.
+    /// The latest pause of commits.
     pause: Mutex<Option<(Uuid, oneshot::Sender<()>)>>,
-    /// One round at a time has packs in memory.
+    /// Held during the step `Save`, so that overlapping requests do not double the memory for
+    /// packs.
     saving: tokio::sync::Mutex<()>,
     /// When the age was last reported, and its value then.
     age: Mutex<Option<(Instant, Duration)>>,
-    /// The rounds in a row whose uploads have succeeded, as if many had before the start.
+    /// The number of consecutive rounds whose uploads have succeeded. It starts at the maximum, so
+    /// that the first round uploads with full concurrency.
     pub(super) successes: Mutex<u8>,
     pub(super) damage_reported: Mutex<Option<Instant>>,
     pub(super) is_stopping: watch::Sender<bool>,
-    /// A request for a round at once, and the signal for its success.
+    /// Wakes the coordinator for an immediate round.
     pub(super) is_urgent: Notify,
+    /// Is signalled when that round has succeeded.
     pub(super) urgent_round: Mutex<Option<oneshot::Sender<()>>>,
 }
 
 impl Backup {
-    /// The logs of the broker must be loaded.
+    /// Starts the thread of the backup. The logs of the broker must be loaded.
     pub fn start(
         tiered: Arc<TieredStorage>,
         archive: Archive,
@@ -104,12 +110,14 @@ impl Backup {
         backup
     }
 
-    /// The age of what a restore would lose; `None` while this broker knows of no complete cut.
+    /// The time since the last complete cut, which is how much a restore would lose. `None` until
+    /// the coordinator has reported such a cut to this broker.
     pub fn age(&self) -> Option<Duration> {
         self.age.lock().map(|(at, age)| age + (clock::now() - at))
     }
 
-    /// Lets the only broker save all that it has acknowledged before it stops.
+    /// Takes a last cut before the only broker of a cluster stops, so that the backup has all
+    /// acknowledged records.
     pub async fn save_last_cut(&self) {
         if self.term_in(&self.tiered.metadata().image).is_none() {
             return;
@@ -152,6 +160,7 @@ impl Backup {
         Duration::from_millis(self.config().backup_interval_ms.unsigned_abs().into())
     }
 
+    /// Executes a step on a broker, which may be this one, and returns its response.
     pub(super) async fn ask<T: Field>(
         &self,
         broker: NodeId,
@@ -220,11 +229,15 @@ impl Backup {
         Ok(encode(&positions))
     }
 
+    /// Holds back new commits, and returns when the earlier ones have all their markers.
     async fn pause_commits(&self, round: Uuid) -> Result<(), Fault> {
         let (paused, is_paused) = oneshot::channel();
         let (resume, mut resumed) = oneshot::channel();
         *self.pause.lock() = Some((round, resume));
         let transactions = self.transactions.clone();
+
+        // The pause must outlast this request, so a job of its own holds the lock. Its time limit
+        // includes the wait for earlier commits, because new ones queue up during that wait too.
         let job = async move {
             let mut end = std::pin::pin!(clock::sleep(PAUSE_MAX));
             let _guard = tokio::select! {
@@ -238,7 +251,8 @@ impl Backup {
                 _ = &mut resumed => {}
                 () = end => {}
             }
-            // The signal fails from here on, which shows the coordinator that it was too slow.
+            // The receiver is dropped before the lock is released. So if `resume_commits` can still
+            // send its signal, no commit has run since the pause began.
             drop(resumed);
         };
         let _ = self.jobs.send(Box::pin(job)).await;

@@ -1,5 +1,6 @@
-//! The coordinator deletes the cuts that have expired and the packs that only they have needed. The
-//! same list of the store shows whether it has lost a pack, which the leaders then write again.
+//! A *sweep* lists the backup, and deletes the expired cuts and the packs that only they needed.
+//! The same listing shows whether the store has lost a pack, whose records the leaders then save
+//! again.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -22,7 +23,8 @@ const SWEEPS_IN_RETENTION: u32 = 24;
 const PERIOD_MAX: Duration = Duration::from_secs(3600);
 
 impl Backup {
-    /// Rests once a single cut is left.
+    /// Sweeps at intervals. Once only a single cut is left, nothing can expire, so an idle cluster
+    /// makes no requests until it writes another one.
     pub(super) async fn sweep_at_intervals(
         &self,
         term: Term,
@@ -52,6 +54,8 @@ impl Backup {
 
     /// Returns whether nothing is left that can expire.
     async fn sweep(&self, term: Term, findings: &Mutex<Findings>) -> Result<bool, Fault> {
+        // The last cut is read before the listing begins. It and its packs are in the store by
+        // then, so whatever the listing lacks of them is really lost.
         let (last, since) = {
             let findings = findings.lock();
             (findings.last.clone(), findings.since)
@@ -61,6 +65,9 @@ impl Backup {
         if is_cut_lost {
             error!(cut = %last.name(), "the store does not list the last cut of the backup");
         }
+
+        // The store was emptied, or a later coordinator has written to it. Either way the state of
+        // this coordinator is no basis for deletions. Its next round reads the store again.
         if is_cut_lost
             || catalog
                 .cuts
@@ -76,29 +83,38 @@ impl Backup {
         );
         let mut since_ms = clock::wall_ms().saturating_sub(self.config().backup_retention_ms);
         if let Some((_, fault)) = lost.first() {
-            // All objects seem to be missing while a directory is not mounted.
+            // All objects seem to be missing while the directory of the store is not mounted. This
+            // check fails then, so that the copies are not discarded without need.
             self.tiered.permit_backup(false).await?;
             findings.lock().lost = lost.iter().map(|it| it.0.id).collect();
             error!("the backup has lost objects, so their records are saved again: {fault}");
         }
         let earlier_loss = self.loss_of_complete_cut(&catalog, last.id).await?;
         if let Some(first) = lost.iter().map(|it| it.0.cut).chain(earlier_loss).min() {
-            // A full store needs space for the repair, but the cuts from before the loss may be the only whole ones.
+            // The cuts from before the first lost pack may be the only ones that can be restored,
+            // so the last of them is kept beyond its retention. Older ones still expire, because a
+            // full store needs space for the repair.
             let before = catalog.cuts.iter().rfind(|it| it.id < first);
             since_ms = since_ms.min(before.map_or(i64::MIN, |it| it.time_ms));
         }
-        // A store that has been full since a restore has no cut of this cluster.
+        // Earlier generations normally expire behind a cut of the restored cluster. If the store
+        // has been full since the restore, there is no such cut, and the time that this coordinator
+        // has run counts instead.
         let has_waited = since.is_some_and(|it| clock::now() - it >= self.retention());
         let horizon = catalog.horizon(since_ms, has_waited);
         let (mut expired, mut spared, later) = catalog.split_at(horizon, since_ms);
         if let Some(awaited) = self.awaited_cut() {
             spared.extend(expired.extract_if(.., |it| *it == awaited));
         }
-        // Cuts go first, so that none names a pack that is gone.
+        // Cuts are deleted before packs. After a crash in between, the store has unused packs,
+        // which the next sweep deletes, but no cut whose packs are gone.
         self.delete(term, expired.iter().map(ToString::to_string).collect())
             .await?;
         let mut used = BTreeSet::from_iter(last.packs().map(|it| it.id));
         for name in spared.iter().chain(&first_of_each_writer(later)) {
+            // A damaged cut cannot be restored, so it needs no packs. But the first kept cut of a
+            // coordinator also stands for that coordinator's later cuts (see `Catalog::garbage`).
+            // If it is unreadable, the needed packs are unknown, and the sweep fails.
             let stands_for_others = later.contains(name)
                 && later
                     .iter()
@@ -121,7 +137,8 @@ impl Backup {
         Ok(kept.len() <= 1 && lost.is_empty())
     }
 
-    /// The cut that wrote the first lost object of the newest complete one, if that precedes `last`.
+    /// Checks the newest complete cut if it is older than `last`, because a restore would take that
+    /// one. Returns the id of the earliest round from which it has lost an object.
     async fn loss_of_complete_cut(
         &self,
         catalog: &Catalog,
@@ -144,7 +161,8 @@ impl Backup {
         }
     }
 
-    /// The cut of a restore, while some broker has yet to load it.
+    /// The cut from which this cluster was restored, as long as some partition has yet to be loaded
+    /// from it.
     fn awaited_cut(&self) -> Option<CutName> {
         let image = self.tiered.metadata().image;
         let restore = image.restore()?;
@@ -156,7 +174,9 @@ impl Backup {
         if keys.is_empty() {
             return Ok(());
         }
-        // A successor that is elected after this proof continues a cut that is kept.
+        // The keys were chosen from a listing that precedes this proof. A successor that is elected
+        // after the proof continues the newest cut, whose packs are not among them. So the deletion
+        // is safe even if it is delayed until this broker is no longer the coordinator.
         self.prove_term(term).await?;
         self.tiered.verify_sole_owner().await?;
         let objects = keys.len();
