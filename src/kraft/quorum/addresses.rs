@@ -12,9 +12,10 @@ use barnabas_protocol::records::control::VoterEndpoint;
 pub(super) struct LearnedAddresses {
     /// The leader from which this controller fetches the log.
     pub(super) fetch_source: Option<(NodeId, HostAndPort)>,
-    /// The listeners that voters have reported, where the log has other ones.
+    /// The listeners that voters have reported for themselves, if they differ from those in the
+    /// log.
     pub(super) announced: BTreeMap<NodeId, Vec<VoterEndpoint>>,
-    /// The address in use for a voter at whose first address a request has failed.
+    /// For each voter to which a request has failed, the address that is tried instead.
     pub(super) chosen: BTreeMap<NodeId, HostAndPort>,
 }
 
@@ -27,8 +28,8 @@ impl LearnedAddresses {
         known.or_else(|| candidates.first()).cloned()
     }
 
-    /// Records the listeners of a voter, which are empty if its log has them. Returns whether they
-    /// are new.
+    /// Records the listeners that a voter has reported. An empty list means that those in the log
+    /// are right. Returns whether this is a change.
     pub(super) fn announce(&mut self, voter: NodeId, endpoints: &[VoterEndpoint]) -> bool {
         let before = if endpoints.is_empty() {
             self.announced.remove(&voter)

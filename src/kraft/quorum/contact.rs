@@ -1,5 +1,5 @@
-//! When this node was last in contact with a leader, and since when it knows of each commit. Health
-//! checks derive durations from these times, so no timer is needed.
+//! Records when this node was last in contact with a leader, and when it learned of each commit.
+//! Health checks derive durations from these times, so no timer is needed.
 
 use std::collections::VecDeque;
 use std::time::{Duration, Instant};

@@ -44,7 +44,7 @@ pub enum Fault {
     /// The metadata log, or the cluster of a controller, needs what this release lacks.
     #[error("{place}: {cause}")]
     Unsupported { place: String, cause: Unsupported },
-    /// The same for a directory whose cluster has not run yet.
+    /// The directory was formatted for levels that this release lacks, and has no metadata yet.
     #[error(
         "{path} was formatted for {}. Use a newer release of Barnabas, or empty the directories of \
          this node, which has no metadata yet, and format them with --release-version {}.",

@@ -68,6 +68,9 @@ impl QuorumView {
         (offset, last_epoch): (i64, i32),
         bytes_max: i32,
     ) -> Result<Option<FetchedLog>, Fault> {
+        // openraft publishes its state separately from the writes to the log, so either can be
+        // ahead of the other. The log belongs to this leadership only if its last batch has this
+        // epoch too.
         let is_leader =
             || self.is_elected_in(epoch) && self.shared.log.lock().last_epoch() == epoch;
         if !is_leader() {
@@ -80,11 +83,13 @@ impl QuorumView {
                 FetchedLog::Records(records.unwrap_or_default())
             }
         };
-        // A later leader may have changed the log meanwhile.
+        // The log was not locked throughout. If this node has lost its leadership meanwhile, the
+        // result may contain the records of a later leader, and must not be sent in this epoch.
         if !is_leader() {
             return Ok(None);
         }
         self.record_contact(voter);
+        // The fetch offset acknowledges records only if the voter's log is a prefix of this one.
         if matches!(fetched, FetchedLog::Records(_)) {
             let time = clock::now();
             let fetch = VoterFetch {
@@ -104,7 +109,8 @@ impl QuorumView {
             .record_contact(sender, clock::now());
     }
 
-    /// What a log needs instead of records; `None` if it is a prefix of this log.
+    /// Returns the snapshot or the truncation that the fetching log needs before it can get
+    /// records; `None` if it is a prefix of this log.
     fn snapshot_or_divergence(
         &self,
         offset: i64,

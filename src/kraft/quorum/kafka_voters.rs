@@ -27,9 +27,10 @@ pub(super) struct KafkaVoters {
     /// The voters that ran Apache Kafka at the last contact, with the newest epoch of each.
     pub(super) epochs: watch::Sender<BTreeMap<NodeId, i32>>,
     pub(super) fetches: watch::Sender<BTreeMap<NodeId, VoterFetch>>,
-    /// The time of the last fetch of each, also of a snapshot or with a log that differs.
+    /// The time of each voter's last request, including those that acknowledge nothing: fetches of
+    /// a snapshot, and fetches of a diverging log.
     contacts: Mutex<BTreeMap<NodeId, Instant>>,
-    /// The end of the log after the last append, for which their fetches wait.
+    /// The end offset of this node's log. Parked fetches of those voters wait for it to change.
     pub(super) log_end: watch::Sender<i64>,
 }
 
@@ -57,7 +58,8 @@ impl KafkaVoters {
 
     /// Records that a voter runs Apache Kafka, and has reached at least this epoch.
     pub(super) fn insert(&self, voter: NodeId, epoch: i32) {
-        // An election must be able to count on from the epoch.
+        // An absurdly high epoch is ignored, because later elections could overflow if they
+        // continued from it.
         let epoch = if epoch < i32::MAX / 2 { epoch } else { 0 };
         let is_new = self.epochs.send_if_modified(|epochs| {
             let newest = epochs.get(&voter).map_or(epoch, |known| epoch.max(*known));

@@ -101,7 +101,8 @@ pub(super) struct ImagePublisher {
     published: watch::Sender<PublishedImage>,
     pending: Arc<Mutex<PendingChanges>>,
     pub(super) counts: QuorumCounters,
-    /// Batches before this time are replayed history, which is not counted again.
+    /// The start time of this process. Older batches are replayed history, which the metrics do not
+    /// count.
     created_ms: i64,
 }
 
@@ -249,6 +250,8 @@ impl MetadataLoader {
         if self.position.last_timestamp >= self.publisher.created_ms {
             self.publisher.counts.lock().count_change(&record);
         }
+        // A downgrade prepares the return to an older release, which needs a snapshot without the
+        // higher level (see `needs_snapshot`).
         if let Record::FeatureLevel(it) = &record
             && let before = self.image.features.feature_level(&it.name)
             && is_newer_than_kafka_4_1(&it.name, before)
@@ -261,8 +264,9 @@ impl MetadataLoader {
         replayed.map_err(|contradiction| unreadable(contradiction.into()))
     }
 
-    /// Returns the bootstrap records if the log begins with `next` instead of them. Such a log is of
-    /// a release that took them for committed, and Kafka can read it only after a snapshot.
+    /// Returns the bootstrap records if `next` is the first record of a log that lacks them. An
+    /// earlier release of Barnabas treated them as committed and never appended them, so they must
+    /// be applied here. Kafka can read such a log only from a later snapshot, so one is requested.
     fn take_omitted_bootstrap_records(&mut self, next: &Record) -> Vec<Record> {
         if matches!(next, Record::NoOp(_)) {
             return Vec::new();
@@ -301,8 +305,9 @@ impl MetadataLoader {
         self.image
     }
 
-    /// Whether the log since the last snapshot has left a level that Kafka 4.1 lacks. An older
-    /// release refuses the record of such a level whatever follows it, but starts from the newest snapshot.
+    /// Whether a snapshot is needed at once, usually because a feature was downgraded from a level
+    /// that Kafka 4.1 lacks. An older release refuses a log with such a level, even if a later
+    /// record lowers it. But it starts from the newest snapshot, which has only the lower level.
     pub(super) fn needs_snapshot(&self) -> bool {
         self.needs_snapshot
     }

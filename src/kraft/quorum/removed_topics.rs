@@ -1,5 +1,6 @@
-//! Finds the deletions of topics in the files of the metadata log. An image cannot tell a deleted
-//! topic from one that a rebuild or a restore has lost.
+//! Finds the deletions of topics in the files of the metadata log. An image cannot distinguish a
+//! topic that was deleted, whose logs may be removed, from one that a rebuild or a restore has
+//! lost.
 
 use std::collections::HashSet;
 

@@ -15,8 +15,9 @@
 //!
 //! The file `second-cluster` then prevents every start until an operator has decided.
 //!
-//! A node without a memory has no secret with which to check the sender, so on an open listener the
-//! request can be forged. Therefore only a young cluster stops. An older one reports that it is not ready.
+//! A node that has lost its disk has no secret with which to authenticate the sender, so on a
+//! listener without authentication the request can be forged. Therefore only a cluster in its first
+//! day stops. An older one only reports that it is not ready.
 
 use std::path::Path;
 
@@ -47,7 +48,7 @@ enum Reaction {
     Report,
 }
 
-/// What a leader has about a voter that has not accepted its last request.
+/// Collects what this leader has on record about a voter that has not accepted its last request.
 pub(crate) fn describe_missing_voter(peers: &Peers, voter: NodeId) -> MissingVoter {
     let shared = &peers.shared;
     let image = shared.images.subscribe().borrow().image.clone();
@@ -75,7 +76,8 @@ pub(crate) fn check_append(
     shared: &Shared,
     append: &AppendBatchesRequest,
 ) -> Result<(), RejectedRequest> {
-    // A log gets its origin with its second voter, or from a rebuild.
+    // Only a node that has always been alone is checked. A known origin shows that this log has had
+    // a second voter, or comes from a rebuild.
     if !shared.is_only_voter() || shared.voter_state.lock().origin().is_known() {
         return Ok(());
     }
@@ -141,8 +143,11 @@ fn is_missing_voter(settings: &Settings, age_ms: i64, append: &AppendBatchesRequ
         && (0..missing.silence_ms).contains(&age_ms)
 }
 
-/// A listener without a host has the name of its machine, which each new container changes. The
-/// leader must then have used the address that the options give this node.
+/// Whether the missing voter had registered one of this node's listeners.
+///
+/// A listener without a configured host is registered with the name of the machine, which changes
+/// with each new container. Its host is therefore not compared if the leader has used an address
+/// that this node's own options contain.
 fn has_listener_of(settings: &Settings, missing: &MissingVoter) -> bool {
     let configured = settings.voter_addresses.get(&settings.node_id);
     let is_used = |it: &HostAndPort| it.host == missing.host && it.port == missing.port;

@@ -47,7 +47,8 @@ pub struct Settings {
     pub connector: NodeConnector,
     /// The controller listeners of this node, written with the voter set from kraft.version 1 on.
     pub endpoints: Vec<VoterEndpoint>,
-    /// The names of those that have the name of this machine, because no option gives them a host.
+    /// The names of the listeners for which no option gives a host, and which therefore use the
+    /// name of this machine.
     pub listeners_without_host: Vec<String>,
     /// The value of metadata.log.segment.bytes.
     pub segment_bytes: u64,
@@ -158,8 +159,9 @@ impl Settings {
                     own.host = configured.host.clone();
                     own.port = configured.port;
                 }
-                // The name of this machine may mean nothing on the others, and loopback leads to
-                // themselves. A leader would still reach itself there.
+                // Keep the recorded host if the new one is only a default. Other machines may be
+                // unable to resolve this machine's name, and a loopback address would lead them to
+                // themselves. The leader's probe would not notice that for its own address.
                 (_, Some(known))
                     if self.listeners_without_host.contains(&own.name)
                         || (is_loopback(&own.host) && !is_loopback(&known.host)) =>

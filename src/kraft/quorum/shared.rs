@@ -54,8 +54,9 @@ pub(crate) struct Shared {
     pub(super) voters: watch::Sender<CurrentVoters>,
     pub(super) addresses: watch::Sender<LearnedAddresses>,
     pub(super) kafka_voters: KafkaVoters,
-    /// A leader that has sent records to this node although that is the only voter of its log, and that
-    /// does not stop it (`second_cluster.rs`).
+    /// The leader of another quorum that counts this node among its voters, although this node is
+    /// the only voter of its own log. It is set if that does not justify a stop
+    /// (`second_cluster.rs`).
     pub(super) rival_leader: OnceLock<NodeId>,
     pub(super) flusher: Flusher,
     pub(super) images: Arc<ImagePublisher>,
@@ -84,7 +85,7 @@ pub(crate) struct Shared {
     pub(super) fault: watch::Sender<Option<Arc<Fault>>>,
 }
 
-/// The voters at the end of the log, and the part of this node.
+/// The voters at the end of the log, and whether this node is one of them.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct CurrentVoters {
     pub(super) members: Members,
@@ -261,6 +262,8 @@ impl Shared {
 
     /// Records the high watermark of a leader that has committed a record of its own epoch.
     pub(super) fn record_leader_commit(&self, offset: i64) {
+        // Any such high watermark covers all that was committed before this process started. The
+        // lowest is kept, so that the target does not keep moving.
         self.catch_up_offset.fetch_min(offset, Ordering::Relaxed);
     }
 

@@ -94,7 +94,8 @@ impl QuorumView {
         self.shared.is_only_voter()
     }
 
-    /// Whether the quorum has a voter with this node's id, for which this node cannot vote.
+    /// Whether the voters include this node's id, but this node cannot vote, usually because its
+    /// disk was replaced.
     pub fn has_lost_its_vote(&self) -> bool {
         let voters = self.shared.voters.borrow();
         let own = self.shared.settings.node_id;
@@ -202,8 +203,8 @@ impl QuorumView {
         self.shared.kraft_version()
     }
 
-    /// Whether this node has what an upgrade of kraft.version records about each voter. It keeps that
-    /// until it stops.
+    /// Whether this node has the directory id of every voter, which an upgrade of kraft.version
+    /// records. Once that is true, it stays true until the node stops.
     pub fn has_identified_voters(&self) -> bool {
         let voter = self.voter.as_ref();
         voter.is_some_and(|it| it.peers.identified_voters().is_some())
@@ -219,18 +220,19 @@ impl QuorumView {
         self.shared.rival_leader.get().copied()
     }
 
-    /// The directory that contains the metadata log's own.
+    /// The data directory that contains `__cluster_metadata-0`.
     pub fn data_directory(&self) -> &Path {
         &self.shared.settings.dir
     }
 
-    /// The operations on the metadata log.
+    /// Tracks the running disk operations of the metadata log, to detect a disk that hangs.
     pub fn disk_watch(&self) -> &Arc<DiskWatch> {
         &self.shared.watch
     }
 
-    /// Ends the leadership of this node at once, so that brokers look for its successor. The quorum
-    /// thread waits for the disk, and resigns when that responds.
+    /// Stops acting as the leader because the disk hangs, so that brokers look for a successor. The
+    /// quorum thread is blocked by that disk, so the formal resignation follows only when it
+    /// responds.
     pub fn abandon_leadership(&self) {
         let LeaderAndEpoch { leader, epoch } = *self.shared.leadership.borrow();
         if let Some(voter) = &self.voter
@@ -326,7 +328,8 @@ impl QuorumView {
         })
     }
 
-    /// [`Self::describe`] for a task. A node whose disk is stuck does not count as the leader.
+    /// Runs [`Self::describe`] on the blocking pool. Returns `None`, like a follower, if the disk
+    /// hangs.
     pub async fn describe_in_pool(&self) -> Option<QuorumDescription> {
         let this = self.clone();
         self.shared.watch.read(move || this.describe()).await.ok()?
@@ -356,7 +359,8 @@ impl QuorumView {
             requests.send(request).await.ok()?;
             responded.await.ok()
         };
-        // Each attempt of the sender would leave a connection open.
+        // While the disk hangs, the quorum thread answers nothing. The request fails instead of
+        // waiting, or each retry of the sender would leave another connection open.
         let response = self.shared.watch.unless_stuck(exchange).await;
         response.ok().flatten().ok_or(Fault::Ended)?
     }

@@ -21,7 +21,8 @@ const LOGGER: &str = "barnabas::quorum::changes::auto_join";
 
 const RETRY_DELAY_MIN: Duration = Duration::from_millis(20);
 const RETRY_DELAY_MAX: Duration = Duration::from_secs(5);
-/// The failures before this number are not logged. Controllers that start together refuse each other.
+/// The number of failures after which the cause is logged. Earlier ones are normal: the leader
+/// makes one change at a time, so controllers that start together must take turns.
 const FIRST_LOGGED_FAILURE: u32 = 6;
 
 /// Why this controller has not become a voter yet.
@@ -59,7 +60,8 @@ impl QuorumView {
     /// Takes the next step, and returns whether this controller is a voter.
     async fn try_to_join(&self) -> Result<bool, Obstacle> {
         let settings = &self.shared.settings;
-        // An outdated log may list a controller that was removed while it was stopped.
+        // An outdated log may still list a controller that was removed while it was stopped, so the
+        // voters count only once the log has caught up.
         let is_caught_up = self.is_caught_up(&self.image().borrow());
         let leader = self.location().borrow().clone().filter(|_| is_caught_up);
         let leader = leader.ok_or(Obstacle::NotCaughtUp)?;
@@ -69,6 +71,9 @@ impl QuorumView {
         }
         let mut connection = settings.connect(&leader.address).await?;
         connection.set_timeout(self.change_timeout());
+
+        // If the id is listed with another directory, this node's disk was replaced. A voter's id
+        // must be unique, so the old entry is removed first, and the next attempt adds the new one.
         match voters.members.get_node(&settings.node_id.0) {
             Some(former) => {
                 self.remove_former_directory(&mut connection, former.directory)
@@ -115,7 +120,8 @@ impl QuorumView {
         check_response(response.error_code, response.error_message)
     }
 
-    /// The leader probes the voters, waits for a new one and commits, each within one request's time.
+    /// The timeout for a change of the voters. The leader probes the voters, waits for the new one
+    /// to catch up and commits, and each of those can take one request timeout.
     fn change_timeout(&self) -> Duration {
         4 * self.timeouts().request
     }

@@ -23,7 +23,8 @@ const LOGGER: &str = "barnabas::quorum::changes::moved";
 
 const RETRY_DELAY_MIN: Duration = Duration::from_millis(20);
 const RETRY_DELAY_MAX: Duration = Duration::from_secs(60);
-/// The attempt whose failure is logged. A voter opens its port shortly after its first pre-vote.
+/// Only the failure of this attempt is logged. The first ones often fail, because a starting voter
+/// sends its first pre-vote shortly before it opens its own port.
 const LOGGED_ATTEMPT: u32 = 8;
 
 impl QuorumView {
@@ -104,7 +105,9 @@ impl QuorumView {
         let mut voters = by_id(&self.committed_voters(version).map_err(describe)?);
         let directory = voters.get(&id.0).ok_or("it is no voter")?.directory;
         let member = Member::new(directory, endpoints.to_vec());
-        // A single voter may lack the credentials for its own listener.
+        // A wrong address could cost the quorum its majority, so it is recorded only if the voter
+        // responds there. A single voter skips that check: no other voter depends on the address,
+        // and it may lack the credentials for its own listener.
         if voters.len() > 1 {
             let probed = probe(&running.peers, id, &member).await;
             probed.map_err(|absence| absence.to_string())?;

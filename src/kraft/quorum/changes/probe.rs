@@ -10,8 +10,8 @@ use barnabas_base::NodeId;
 use barnabas_os::clock;
 use barnabas_protocol::private_apis::VoterMessageRequest;
 
-/// Returns the end offset of the controller's log. The recent responses of a voter would not do: its
-/// process may have ended a moment ago.
+/// Returns the end offset of the controller's log, if it responds now. Its recent responses to
+/// other requests would prove nothing, since its process may have ended a moment ago.
 pub(super) async fn probe(peers: &Peers, id: NodeId, member: &Member) -> Result<i64, Absence> {
     let shared = &peers.shared;
     let settings = &peers.shared.settings;

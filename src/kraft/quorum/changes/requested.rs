@@ -19,7 +19,7 @@ use barnabas_protocol::error::{ErrorCode, Refusal};
 /// The interval at which a change looks at the progress of another controller.
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
-/// How a leader has ended a change that it did not refuse.
+/// The result of a change that the leader has not refused.
 #[derive(Clone, Copy, Debug)]
 pub enum ChangeOutcome {
     Committed,
@@ -40,6 +40,9 @@ impl QuorumView {
         let version = version.ok_or(ErrorCode::NotLeaderOrFollower)?;
         let settings = &self.shared.settings;
         change.validate(settings.connector.listener_name())?;
+
+        // Only one change runs at a time, and only after the previous one is committed. Two changes
+        // of one voter each could otherwise add up to two majorities without a common voter.
         let _turn = running
             .change
             .try_acquire()
@@ -57,12 +60,15 @@ impl QuorumView {
         }
         let is_running = running.peers.activity(voter).failure.is_none();
         if matches!(change, VoterChange::Add(..)) {
-            // Without a response, the leader would count the new voter as silent since its election.
+            // The new voter has just responded to the probe. Without a recorded response it would
+            // count as silent since this leader's election, and the leader could resign for lack of
+            // a majority.
             running.peers.record_response(voter);
         }
         commit(version.change_record(&next)).await?;
         if matches!(change, VoterChange::Remove(_)) && is_running {
-            // A node that has the record of its removal can be restarted as a broker.
+            // Give the removed voter time to fetch the record of its removal. Once it has that, the
+            // operator can restart it as a broker.
             let end = *self.shared.high_watermark.borrow();
             let has_record = || self.shared.observers.lock().fetch_offset(voter) >= Some(end);
             self.wait_briefly(has_record).await;
@@ -122,8 +128,9 @@ impl QuorumView {
         }
     }
 
-    /// Lets another voter lead. A leader that removed itself and then crashed could have the only
-    /// copy of that record: it could neither stand for election nor vote for a shorter log.
+    /// Resigns, so that the next leader executes the removal of this voter. If this voter appended
+    /// its own removal and then crashed, it could have the only copy of that record. It could then
+    /// neither stand for election, being no voter, nor vote for the others, whose logs are shorter.
     async fn hand_over(&self, running: &RunningVoter, led: VotersVersion, successors: &[NodeId]) {
         let Some(&successor) = successors.first() else {
             return;

@@ -40,7 +40,8 @@ impl VoterChange {
         }
     }
 
-    /// Checks the request by itself. Voters reach each other at the listener named `listener`.
+    /// Checks the request without regard to the current voters. `listener` is the name of the
+    /// listener on which voters reach each other.
     pub(super) fn validate(&self, listener: &str) -> Result<(), Refusal> {
         let invalid = |message: String| Err(Refusal::new(ErrorCode::InvalidRequest, message));
         let VoterKey { id, directory } = self.voter();

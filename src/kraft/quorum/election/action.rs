@@ -1,4 +1,4 @@
-//! What the elections ask their driver to do.
+//! The actions that the election state machine returns, and that `raft::elections` performs.
 
 use crate::storage::eligibility::LostPromises;
 use barnabas_base::NodeId;
@@ -14,13 +14,14 @@ pub(crate) enum ElectionAction {
     },
     /// Drops the open requests of the pre-vote, if there are any.
     CancelPreVote,
-    /// Records what this voter may have promised before it lost its log.
+    /// Records up to which epoch this voter may have voted, and up to where it may have
+    /// acknowledged records, before it lost its log.
     Learn(LostPromises),
     /// Starts the election of this epoch.
     StandForElection {
         epoch: i32,
     },
-    /// Records that the log has every committed record, as that of an elected leader has.
+    /// Records that this voter has all committed records, which follows from its election.
     MarkCaughtUp,
     SendHeartbeats,
     /// Ends the leadership of `epoch` by entering the next one.
@@ -50,7 +51,7 @@ pub(crate) enum ElectionWarning {
     Passive {
         leader: Option<NodeId>,
     },
-    /// The others have this leader, but none of its requests arrives.
+    /// The other voters follow this leader, but none of its requests arrives here.
     LeaderIsSilent(NodeId),
     NoLeader,
     /// The log of this voter is empty, and that of another one is not.

@@ -22,7 +22,8 @@ use crate::rpc::wire::PreVoteResponse;
 use crate::settings::Timeouts;
 use barnabas_base::{Backoff, NodeId};
 
-/// The time between the first pre-votes of two voters that lose their leader at the same moment.
+/// Voters that lose their leader at the same moment would split the vote. They therefore take turns
+/// in the order of their ids, and this is the time between two turns.
 pub(super) const TURN: Duration = Duration::from_millis(20);
 /// How often a voter without a leader repeats its warning.
 const WARNING_INTERVAL: Duration = Duration::from_secs(30);
@@ -30,14 +31,14 @@ const WARNING_INTERVAL: Duration = Duration::from_secs(30);
 /// Turns an average delay into the actual one, so that voters do not retry at the same time.
 pub(crate) type Jitter = fn(Duration) -> Duration;
 
-/// The time from the loss of a leader to the next one.
+/// The attempts of a voter to get a leader elected, from the loss of one leader until the next.
 #[derive(Debug)]
 pub(super) struct Campaign {
     node: NodeId,
     timeouts: Timeouts,
     step: CampaignStep,
     backoff: Backoff,
-    /// `None` until the turn of this voter has come.
+    /// When the lack of a leader is next logged. `None` until this voter's first turn has come.
     warning_due: Option<Instant>,
     /// Whether the back-off after the latest pre-vote is cut short.
     is_hurried: bool,
@@ -48,7 +49,8 @@ enum CampaignStep {
     Start,
     Pausing(Instant),
     Asking(OpenPreVote),
-    /// The decision is a step of its own, because it needs the facts after `Learn`.
+    /// The responses are counted. Deciding on them is a separate step, because the action `Learn`
+    /// changes the facts that the decision reads.
     Counted(PreVoteTally),
     BackingOff(Instant),
 }
@@ -56,7 +58,7 @@ enum CampaignStep {
 #[derive(Debug)]
 struct OpenPreVote {
     began: Instant,
-    /// A silent voter must not delay the next attempt, which the others may approve.
+    /// When the pre-vote is given up, so that one silent voter does not delay the next attempt.
     deadline: Instant,
     /// The response of this voter when the pre-vote began.
     own: PreVoteResponse,
@@ -69,7 +71,9 @@ pub(super) struct CampaignInputs<'a> {
     pub(super) facts: &'a VoterFacts,
     /// The response of this voter to its own pre-vote.
     pub(super) own: PreVoteResponse,
+    /// Until then, this voter does not stand for election, because another candidate has priority.
     pub(super) yields_until: Instant,
+    /// From then on, no candidate can still receive a vote of this voter's previous process.
     pub(super) old_votes_void_at: Instant,
     pub(super) jitter: Jitter,
     pub(super) now: Instant,
@@ -120,7 +124,9 @@ impl Campaign {
         let mut actions = Vec::new();
         while actions.is_empty() {
             self.step = match std::mem::replace(&mut self.step, CampaignStep::Start) {
-                // The first election of a new cluster should find this voter ready.
+                // A passive voter cannot vote until the others have responded to it. It asks at
+                // once, without waiting for its turn, so that it is ready for the first election of
+                // a new cluster.
                 CampaignStep::Start if inputs.facts.eligibility.is_passive() => {
                     self.ask(inputs, &mut actions)
                 }
@@ -129,7 +135,8 @@ impl Campaign {
                     open.end(inputs, &mut actions)
                 }
                 CampaignStep::Counted(tally) => self.decide(&tally, inputs, &mut actions),
-                // The pause keeps voters from hurrying each other without end.
+                // Even a hurried voter pauses briefly. Its pre-vote can hurry the other voter in
+                // turn, and the two would otherwise exchange pre-votes in a tight loop.
                 CampaignStep::BackingOff(_) if self.is_hurried => {
                     CampaignStep::Pausing(now + TURN / 10)
                 }
@@ -179,6 +186,8 @@ impl Campaign {
         let CampaignInputs {
             facts, jitter, now, ..
         } = *inputs;
+        // This was the early pre-vote of a passive voter, which only served to collect responses.
+        // An election must still wait for the voter's turn.
         let Some(warning_due) = self.warning_due else {
             return self.wait_for_turn(inputs);
         };
@@ -199,8 +208,9 @@ impl Campaign {
             }));
         }
         let delay = self.backoff.next_delay(self.timeouts.election_backoff_max);
-        // The back-off also grows while this voter yields. Each of its pre-votes hurries a voter with
-        // a newer log, whose next pre-vote makes it yield again.
+        // A lost pre-vote extends the back-off even while this voter yields. Each of its pre-votes
+        // hurries a voter with a newer log, whose next pre-vote makes this one yield again. Without
+        // a majority, the two would keep each other busy for ever.
         match now + jitter(delay) {
             until if until < inputs.yields_until => CampaignStep::Pausing(inputs.yields_until),
             until => CampaignStep::BackingOff(until),
@@ -220,6 +230,9 @@ impl OpenPreVote {
             self.silent
         };
         actions.push(ElectionAction::EndPreVote { timed_out });
+
+        // What counts is when this pre-vote began. Its responses then show the other voters after
+        // any election that a vote of the previous process could still decide.
         let are_old_votes_void = self.began >= inputs.old_votes_void_at;
         if self.own.is_catching_up
             && let Some(promises) = self.tally.lost_promises(&self.own, are_old_votes_void)

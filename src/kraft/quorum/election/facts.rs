@@ -1,4 +1,4 @@
-//! What the elections read about this voter and the others, but do not own.
+//! The inputs of the election state machine, which the driver collects before each call.
 
 use std::time::Instant;
 

@@ -1,7 +1,8 @@
 //! The heartbeats of a leader, and when it resigns.
 //!
-//! A leader needs only its own connections to lead, but brokers must connect to it. So it also
-//! resigns if a majority cannot reach it, as Kafka's leader does when nobody fetches.
+//! Appends and votes travel on connections that the leader opens, so it can lead even if nobody can
+//! connect to it. Brokers must connect to it, however. So it also resigns if a majority of the
+//! voters cannot reach it, as Kafka's leader does when nobody fetches.
 
 use std::time::{Duration, Instant};
 
@@ -51,7 +52,8 @@ impl LeaderTimers {
 
     fn cause_to_resign(&self, others: &[OtherVoter], now: Instant) -> Option<ResignationCause> {
         let patience = self.fetch_timeout * 3 / 2;
-        // The time before this leadership does not count against it.
+        // Silence counts only from the start of this leadership, because this voter may have sent
+        // no requests before.
         let is_long_ago = |time: Instant| now >= time.max(self.began) + patience;
         let responds = |it: &&OtherVoter| !is_long_ago(it.last_response.unwrap_or(self.began));
         let is_shut_out = |it: &&OtherVoter| it.cannot_reach_us_since.is_some_and(is_long_ago);

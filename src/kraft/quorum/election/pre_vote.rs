@@ -44,6 +44,10 @@ impl PreVoteTally {
 
     /// Whether the responses so far and that of the candidate itself allow an election.
     pub(super) fn is_won(&self, own: &PreVoteResponse) -> bool {
+        // A voter that is catching up may have lost records, so its approval counts towards a
+        // majority only if it has learned what it may have lost. If all voters approve, no better
+        // log exists, and that distinction is not needed. This is how a new cluster elects its
+        // first leader.
         let granted = self.responses.iter().chain([own]).filter(|it| it.granted);
         let reliable = granted.clone().filter(is_reliable).count();
         own.granted && (reliable >= self.majority() || granted.count() == self.voters)
@@ -57,6 +61,14 @@ impl PreVoteTally {
         are_old_votes_void: bool,
     ) -> Option<LostPromises> {
         let responses = || self.responses.iter();
+
+        // Each vote or commit that this voter has forgotten involved a majority. The responses are
+        // sufficient in three cases:
+        //
+        // 1. All other voters have responded, so there is nobody else to ask.
+        // 2. So many intact voters have responded that every majority includes one of them, and no
+        //    vote of the earlier process can still be on its way to a candidate.
+        // 3. The cluster is new, so there is nothing to forget.
         let meets_every_majority = self.intact_voters() > self.voters - self.majority();
         let is_enough = self.responses.len() + 1 == self.voters
             || (meets_every_majority && are_old_votes_void)
@@ -72,7 +84,8 @@ impl PreVoteTally {
         })
     }
 
-    /// An operator who formats a majority of the voters declares a new cluster, as with Kafka.
+    /// Whether a majority of the voters was formatted by an operator, and no responding voter has
+    /// records. As in Kafka, that declares a new cluster, which may start without the other voters.
     fn is_formatted_majority(&self, own: &PreVoteResponse) -> bool {
         let all = || self.responses.iter().chain([own]);
         !self.has_refusal
@@ -80,7 +93,8 @@ impl PreVoteTally {
             && all().filter(|it| it.was_formatted).count() >= self.majority()
     }
 
-    /// Whether a majority takes part already, as in a cluster that was founded a moment ago.
+    /// Whether a majority of the voters can vote without this one, as in a cluster that was formed
+    /// a moment ago.
     pub(super) fn has_reliable_majority(&self) -> bool {
         self.responses.iter().filter(is_reliable).count() >= self.majority()
     }

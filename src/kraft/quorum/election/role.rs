@@ -40,15 +40,18 @@ pub(crate) struct VoterRole {
     timeouts: Timeouts,
     state: RoleState,
     contact: Option<LeaderContact>,
-    /// Whether a leader was seen or forgotten since the last move, which ends a campaign.
+    /// Whether `leader_seen` or `forget_leader` was called since the last move. A running campaign
+    /// then ends, or starts again.
     has_contact_changed: bool,
     /// Until then, this voter leaves the election to a candidate that it has approved.
     yields_until: Instant,
-    /// From then on, the requests that an earlier process of this voter has answered have timed out.
+    /// From then on, every request that an earlier process of this voter may have answered has
+    /// timed out at its sender, so no candidate can still count such a vote.
     old_votes_void_at: Instant,
     /// `None` while a probe of the leader is under way.
     probe_due: Option<Instant>,
-    /// A resignation that the next move of a leader makes.
+    /// A resignation that was requested from outside. The next move executes it if this voter still
+    /// leads.
     ordered_resignation: Option<ElectionAction>,
 }
 
@@ -158,14 +161,23 @@ impl VoterRole {
         let is_given_up = eligibility.is_given_up(request.header.log_origin());
         let may_elect = eligibility.may_elect(candidate);
         let is_passive = eligibility.is_passive();
+
+        // As usual, a pre-vote is granted only without a live leader, and only to a log that is at
+        // least as new. There is one exception: an operator's rebuild replaces the existing quorum,
+        // so a candidate with a rebuilt log may depose a live leader.
         let replaces_leader = is_rebuilt && !eligibility.is_catching_up;
         let is_eligible =
             (response.leader < 0 || replaces_leader) && candidate >= own && !is_given_up;
         response.granted = is_eligible && may_elect;
+
+        // Two voters that approve each other would both stand, and split the vote. So this one
+        // yields for a while to a newer log, or to a lower id if the logs are equal.
         if is_eligible && (may_elect || is_passive) && (candidate > own || sender < self.node) {
             self.yields_until = self.yields_until.max(now + 4 * TURN);
         }
-        // Only a voter that was missing can complete the responses that a passive one needs.
+        // This request can show that the next pre-vote of this voter has better chances, which ends
+        // its back-off. A passive voter has waited for the sender if that was unreachable. Any
+        // other voter can expect the approval of a sender whose log is older.
         let is_due = if is_passive {
             facts.is_unreachable(sender)
         } else {
@@ -217,6 +229,8 @@ impl VoterRole {
             jitter,
             now,
         };
+        // A requested resignation is dropped if this voter has been elected again since, in a later
+        // epoch.
         let ordered = self.ordered_resignation.take().filter(|action| {
             matches!(action, ElectionAction::Resign { epoch, .. } if facts.is_leader && *epoch >= facts.epoch)
         });
@@ -290,7 +304,8 @@ impl VoterRole {
                 | ResignationCause::HangingDisk
                 | ResignationCause::Removal
         ) {
-            // The others notice the resignation within the fetch timeout, and then elect one of them.
+            // In these cases another voter should lead next. The others notice the resignation
+            // within the fetch timeout, so this voter does not stand for twice that time.
             self.yields_until = now + 2 * self.timeouts.fetch;
         }
     }

@@ -38,7 +38,7 @@ const FETCH_WAIT: Duration = Duration::from_millis(500);
 const BACKOFF_FACTOR_MAX: u32 = 10;
 /// One of this many failures in a row is logged.
 const FAILURES_PER_WARNING: u32 = 100;
-/// The failures in a row that an election explains.
+/// An election can cause this many failures in a row, so the periodic warning begins after them.
 const FAILURES_OF_ELECTION: u32 = 25;
 
 pub(crate) struct Observer<C> {
@@ -50,7 +50,8 @@ pub(crate) struct Observer<C> {
     failures: u32,
     has_fetched: bool,
     has_logged_leader: bool,
-    /// Whether a redirection uses the address in the response although the options have one.
+    /// Whether the leader's address is taken from a response although the options have one. It
+    /// alternates while the leader cannot be reached, since either address may be outdated.
     distrusts_options: bool,
     denial: NodeDenialLog,
 }
@@ -90,7 +91,8 @@ impl<C: LogCopy> Observer<C> {
                 None,
             );
             if was_redirected && matches!(interruption, FetchInterruption::Connection(_)) {
-                // Only a voter that the log records can have moved without a change of the options.
+                // Try the other source of the leader's address next time. With static voters
+                // (kraft.version 0), the options are the only valid one.
                 self.distrusts_options = !self.distrusts_options && self.shared.kraft_version() > 0;
             }
             match interruption {
@@ -101,9 +103,12 @@ impl<C: LogCopy> Observer<C> {
                     let ours = self.shared.settings.cluster_id.clone();
                     return Fault::OtherCluster { address, ours };
                 }
-                // Two controllers may name each other during an election.
+                // A redirection is followed at once, but a second one in a row only leads to the
+                // back-off below. During an election, two controllers may name each other as the
+                // leader.
                 FetchInterruption::Redirected(next) if !was_redirected => leader = Some(next),
-                // After a reset, the same leader is the best guess, and another may be frozen.
+                // If a working connection is closed, try the same leader once more. It has probably
+                // not changed, and asking a controller that hangs would cost a whole timeout.
                 FetchInterruption::Connection(ClientError::Disconnected { .. })
                     if self.has_fetched && self.failures == 0 =>
                 {
@@ -134,7 +139,8 @@ impl<C: LogCopy> Observer<C> {
                 .log(controller, "the metadata log cannot be fetched");
             return;
         }
-        // The reason of the leader must not be hidden by redirections to it.
+        // If the leader is unusable, that is the real cause. Other failures, such as redirections,
+        // usually come before it, so its first occurrence is logged whatever the count.
         let is_of_leader = matches!(interruption, FetchInterruption::Unusable(_));
         let is_first = is_of_leader && !std::mem::replace(&mut self.has_logged_leader, true);
         let is_election = matches!(
@@ -200,13 +206,16 @@ impl<C: LogCopy> Observer<C> {
                 return Err(advertised.map_or(refused, FetchInterruption::Redirected));
             }
             if !self.has_fetched {
-                // Only the leader is sure to have the current levels.
+                // Before the first records are stored, check that this release supports the feature
+                // levels of the cluster. Only the leader is sure to have the current ones.
                 check_levels(connection.finalized_levels())
                     .map_err(|cause| Fault::unsupported_cluster(address, cause))?;
             }
             self.record_leader(leader, address, advertised);
             self.shared
                 .record_leader_contact(Some(partition.high_watermark));
+            // Barnabas does not serve the Vote API, so a controller that lists it runs Apache
+            // Kafka.
             let log = partition.unknown_tagged_fields.get(&tags::LEADER_LOG);
             let source = FetchSource {
                 leader: leader.0,
@@ -230,7 +239,8 @@ impl<C: LogCopy> Observer<C> {
         advertised: Option<HostAndPort>,
     ) {
         let address = match advertised {
-            // A bootstrap server may stand for several controllers.
+            // The address of a bootstrap server may be a load balancer that leads to another
+            // controller next time.
             Some(advertised) if !self.shared.addresses_of(leader).contains(connected) => advertised,
             Some(_) | None => connected.clone(),
         };
@@ -241,7 +251,8 @@ impl<C: LogCopy> Observer<C> {
         self.log.follow(leadership, Some(address));
     }
 
-    /// The address in a response precedes that in the log, which may lack the leader's last move.
+    /// The address of the leader: from the options, else from the response, else from the log. The
+    /// response ranks above the log, which may still lack the leader's last move.
     fn address_of(&self, leader: NodeId, endpoints: &[NodeEndpoint]) -> Option<HostAndPort> {
         let configured = self.shared.settings.voter_addresses.get(&leader).cloned();
         let reported = || {
@@ -290,6 +301,7 @@ impl<C: LogCopy> Observer<C> {
         id: SnapshotId,
         connection: &mut Connection,
     ) -> Result<(), FetchInterruption> {
+        // Installing this snapshot would undo records that this node has already applied.
         if id.end_offset < self.log.committed_offset() || id.epoch < 0 {
             return Err(FetchInterruption::Invalid(
                 "its snapshot is older than the metadata of this node",

@@ -21,13 +21,15 @@ pub(crate) trait LogCopy {
     /// The offset up to which this copy is known to be committed.
     fn committed_offset(&self) -> i64;
 
-    /// Whether failed fetches are worth a warning. The elections of a voter have their own.
+    /// Whether failed fetches are logged as warnings. A voter does not log them, because its
+    /// elections already warn of a missing leader.
     fn depends_on_fetches(&self) -> bool;
 
     /// Records from which leader the log is fetched, if from any.
     fn follow(&mut self, leadership: LeaderAndEpoch, address: Option<HostAndPort>);
 
-    /// Fails if nothing of this leader could be stored, so that no snapshot is fetched in vain.
+    /// Fails if this copy cannot accept anything from that leader. It is checked first, so that no
+    /// snapshot is downloaded in vain.
     fn check_source(&self, _source: &FetchSource) -> Result<(), FetchInterruption> {
         Ok(())
     }

@@ -67,7 +67,8 @@ impl ObserverLog {
         self.apply_until(high_watermark)?;
         if !batches.is_empty() {
             let _operation = self.shared.watch.begin();
-            // A start accepts damage only in the last append.
+            // Sync before the next fetch. A start repairs a torn write only within the last append,
+            // and treats earlier damage as corruption.
             self.shared.log.lock().sync()?;
         }
         self.write_snapshot_if_due()
@@ -81,6 +82,9 @@ impl ObserverLog {
             .map_or(start, |(_, end)| end);
         let offset = own_end.min(end_offset);
         let applied = self.applied_offset();
+
+        // Applied records were committed, so a leader that lacks them has lost data. And a
+        // truncation that removes nothing would be demanded again by every fetch.
         if offset < applied || offset >= log.end_offset() {
             return Err(Fault::Diverged { offset, applied });
         }
@@ -193,6 +197,8 @@ impl ObserverLog {
             offset: id.end_offset,
             epoch: id.epoch,
         };
+        // The new start is stored before any segment can be deleted, so that a restart never looks
+        // for batches that are gone.
         LogStartFile {
             current: Some(log_start),
             pending: None,

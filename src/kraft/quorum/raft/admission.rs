@@ -12,6 +12,10 @@ pub(super) fn decode_and_check(
     message: &[u8],
 ) -> Result<VoterRequest, RejectedRequest> {
     let request = VoterRequest::decode(message)?;
+
+    // The first two checks come before the general ones, because they act on requests that those
+    // would reject: a leader with another cluster id, and a sender for which this node is no voter
+    // yet.
     if let VoterRequest::Append(append) = &request {
         second_cluster::check_append(shared, append)?;
     }
@@ -61,7 +65,8 @@ fn check_origin(shared: &Shared, request: &VoterRequest) -> Result<(), RejectedR
     if origin.conflicts_with(state.origin()) {
         return Err(RejectedRequest::Origin);
     }
-    // An empty voter knows no origin, and needs the responses to its pre-votes.
+    // A sender whose log predates a rebuild is refused, except for its pre-votes. A voter with an
+    // empty log reports no rebuilds either, and needs the responses before it can take part.
     if state.eligibility().is_given_up(origin) && !matches!(request, VoterRequest::PreVote(_)) {
         return Err(RejectedRequest::Rebuilt);
     }
@@ -87,6 +92,10 @@ fn check_parties(shared: &Shared, request: &VoterRequest) -> Result<(), Rejected
             let meant = header.receiver;
             return Err(RejectedRequest::Receiver { meant, actual });
         }
+
+        // This node is the only voter of its log, yet a leader counts it among its own voters. That
+        // leader runs an earlier release, which sends none of the proof that `second_cluster`
+        // needs. So the node keeps running, and only reports that it is not ready.
         if matches!(request, VoterRequest::Append(it) if it.missing_voter.silence_ms < 0)
             && ours == [actual]
             && header.voters.contains(&actual)
@@ -95,7 +104,9 @@ fn check_parties(shared: &Shared, request: &VoterRequest) -> Result<(), Rejected
         {
             shared.rival_leader.get_or_init(|| NodeId(request.sender()));
         }
-        // Voters in the log may have changed, and the leader then sends the newer ones.
+        // Static voters must be configured alike everywhere, or two nodes could disagree on what a
+        // majority is. Voters that are recorded in the log may differ for a while, until the leader
+        // has replicated the change.
         let log = shared.log.lock();
         let are_in_log = log.voter_history().newest().from_records && log.end_offset() > 0;
         if header.voters != ours && !are_in_log && is_voter {
@@ -104,8 +115,9 @@ fn check_parties(shared: &Shared, request: &VoterRequest) -> Result<(), Rejected
         }
     }
     check_directory(shared, header)?;
-    // The sender may have become a voter by a record that this log lacks. A leader probes its
-    // own address.
+    // With dynamic voters, an unknown sender may have been added by a record that this log still
+    // lacks. A probe is accepted from anyone, even from this node itself, because a leader also
+    // probes its own new address.
     let sender = request.sender();
     let may_be_voter = ours.contains(&sender) || !is_voter || shared.kraft_version() > 0;
     let is_probe =

@@ -32,8 +32,10 @@ impl VoteState {
         }
     }
 
-    /// The vote in a refusal, without its candidate. openraft stores it as the vote of this voter,
-    /// which has not compared its log with that of the candidate.
+    /// Converts the vote that another voter has sent with a refusal, and drops its candidate.
+    /// openraft stores such a vote as this voter's own, although this voter has never compared its
+    /// log with that candidate's. Apache Kafka, started on this directory, would then grant that
+    /// vote.
     pub(crate) fn to_later_vote(&self) -> Vote<i32> {
         let mut vote = self.clone();
         vote.voted = -1;

@@ -1,5 +1,5 @@
 //! Drives the state machine of `election/`: reports events to it and performs its actions.
-//! openraft's own timers are off, because they know neither pre-votes nor resignation.
+//! openraft's own timers are off, because it supports neither pre-votes nor resignation.
 
 use std::future::{pending, ready};
 use std::sync::Arc;
@@ -81,7 +81,8 @@ impl Elections {
     pub(super) async fn run(&self) -> Result<(), Fault> {
         let mut server = self.raft.server_metrics();
         if self.shared.is_only_voter() {
-            // It has stood for election at its start.
+            // `start_raft` has already triggered the election of a single voter. Wait for the
+            // result, so that the state machine does not start a second one.
             let elected = server.wait_for(|it| it.state == ServerState::Leader).await;
             elected.map(drop).map_err(|_| Fault::Ended)?;
         }
@@ -90,7 +91,8 @@ impl Elections {
         let mut pre_votes = FuturesUnordered::new();
         let mut probes = FuturesUnordered::new();
         loop {
-            // After a stall of this thread, the answers that have arrived count before the deadline.
+            // If this thread was stalled, responses may be ready although the deadline of the
+            // pre-vote has passed. Count them first, or the voters would be taken for silent.
             while let Some(Some((voter, answer))) = pre_votes.next().now_or_never() {
                 self.role().pre_vote_answered(voter, answer);
             }
@@ -127,8 +129,9 @@ impl Elections {
                             .into_iter()
                             .for_each(|it| self.peers.record_silence(it));
                         if !pre_votes.is_empty() {
-                            // On a distant link, only a connection that stays open is quick enough
-                            // for the next round.
+                            // Dropping a request closes its connection. On a slow link, a pre-vote
+                            // that must connect first would never finish in time, so late requests
+                            // run to their end and leave the connection open.
                             let rest = std::mem::take(&mut pre_votes).for_each(|_| ready(()));
                             self.tasks.spawn_until_stopped("late-pre-votes", rest);
                         }
@@ -175,7 +178,8 @@ impl Elections {
         self.event.notify_one();
     }
 
-    /// Records a request of the current leader, or its response to a fetch without a `connection`.
+    /// Records contact with the current leader: a request on `connection`, or with `None` the
+    /// response to a fetch.
     pub(super) fn leader_seen(&self, leader: NodeId, connection: Option<watch::Receiver<()>>) {
         let mut state = self.state.lock();
         state.role.leader_seen(leader, clock::now());
@@ -201,8 +205,9 @@ impl Elections {
         self.role().own_response(&facts, clock::now())
     }
 
-    /// Locks the state machine, and first reports a closed connection: the pre-vote of a voter that
-    /// has lost the same leader may be served before [`Self::run`] wakes up.
+    /// Locks the state machine, after passing it the news if the leader's connection has closed.
+    /// Another voter that has lost the same leader may send its pre-vote before [`Self::run`] wakes
+    /// up, and would be refused because of a leader that is gone.
     fn role(&self) -> MappedMutexGuard<'_, VoterRole> {
         let mut state = self.state.lock();
         let closed = state.connection.take_if(|it| it.has_changed().is_err());
@@ -295,8 +300,9 @@ impl Elections {
         }
     }
 
-    /// Stands for election in `epoch` or a later one: a voter of Apache Kafka that gets no votes
-    /// enters one epoch after the other.
+    /// Stands for election in `epoch` or a later one. A voter that runs Apache Kafka raises its
+    /// epoch with every failed election of its own, and would refuse a lower one, so this voter
+    /// first moves up to that epoch.
     async fn stand(&self, mut epoch: i32) -> Result<(), Fault> {
         let of_kafka = self.shared.kafka_voters.newest_epoch();
         if of_kafka >= epoch && self.enter_epoch(of_kafka).await? {
@@ -333,10 +339,12 @@ impl Elections {
         Ok(())
     }
 
-    /// Moves this voter to a later epoch without a vote, and returns whether openraft has accepted
-    /// that. Apache Kafka would repeat a stored vote for a candidate without comparing the logs.
+    /// Moves this voter to a later epoch, and returns whether openraft has accepted that. It is
+    /// done by a vote request without a candidate. A stored vote for a real candidate would be
+    /// unsafe: Apache Kafka, started on this directory, would grant it without comparing the logs.
     async fn enter_epoch(&self, epoch: i32) -> Result<bool, Fault> {
-        // This log id is newer than any entry, also one that is appended meanwhile.
+        // openraft grants the request only to a log that is at least as new as its own. An id in
+        // the new epoch is newer than any entry, even one that is appended meanwhile.
         let newest = log_id(epoch, 0);
         let vote = VoteState::in_epoch(epoch).to_raft_vote();
         let voted = self.raft.vote(VoteRequest::new(vote, Some(newest))).await;

@@ -111,7 +111,8 @@ impl RaftPayload<i32, Member> for Entry {
             EntryContent::Membership(members) | EntryContent::Stored(_, Some(members)) => {
                 Some(members)
             }
-            // The log store replaces the batch of an earlier leadership.
+            // A proposal from an earlier leadership is stored as a no-op, so openraft must not
+            // adopt its voters.
             EntryContent::Proposed(proposal)
                 if term_of(proposal.epoch) == self.id.leader_id.term =>
             {

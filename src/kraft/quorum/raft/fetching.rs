@@ -1,5 +1,5 @@
-//! A controller that no leader sends its log to fetches it like a broker: one that is no voter yet,
-//! one that was removed or has missed changes of the voters, and one whose leader runs Apache Kafka.
+//! A controller fetches the log like a broker whenever no leader sends it appends: while it is not
+//! a voter, after it has missed a change of the voters, and while its leader runs Apache Kafka.
 //!
 //! Fetched batches reach openraft as appends of the leader, so the controller has one log in every
 //! role, and can become a voter at any time. A leader of Barnabas returns only committed batches. One
@@ -64,7 +64,9 @@ pub(super) async fn fetch_when_needed(
         };
         shared.set_fetch_source(None);
         match fault {
-            // A controller with a log has its cluster, and only one of its addresses is wrong.
+            // A controller that is a voter or has a log already belongs to a cluster. A response
+            // from another one only means that one of its addresses is wrong, which is no reason to
+            // stop.
             Some(fault @ Fault::OtherCluster { .. }) if shared.is_voter() || !is_empty(shared) => {
                 warn!("{fault}");
                 tokio::select! {
@@ -90,7 +92,9 @@ async fn wait_until_needed(shared: &Shared) {
         } else if is_mixed || shared.kraft_version() > 0 {
             Some(LEADERLESS_DELAY)
         } else {
-            // The voters in the options may be outdated, which only the log would show.
+            // Static voters get the log by appends. But if this log is empty, the cluster may have
+            // switched to other voters since the options were written, and only a fetch can show
+            // that.
             is_empty(shared).then_some(shared.settings.timeouts.fetch)
         };
         tokio::select! {
@@ -183,7 +187,8 @@ impl RaftCopy {
         Err(FetchInterruption::Unusable(reason.to_owned()))
     }
 
-    /// Apache Kafka stores no origin, so its log neither conflicts with this one nor was given up.
+    /// The header for a request that is built from a fetch. Apache Kafka stores no origin, so its
+    /// log gets values that pass the checks for a conflicting origin and for a missed rebuild.
     fn header(&self, log: Option<&LeaderLog>) -> RequestHeader {
         let own = self.shared.voter_state.lock().eligibility();
         RequestHeader {
@@ -226,6 +231,8 @@ impl RaftCopy {
             let reason = "its epoch has ended".to_owned();
             return Err(FetchInterruption::Unusable(reason));
         }
+        // Apache Kafka takes the offset of the next fetch as an acknowledgement. It may advance
+        // only here, after openraft has accepted and synced the batches.
         self.following = source.is_apache_kafka.then_some((leader, end));
         if has_committed {
             self.committed_offset = self.committed_offset.max(end.min(source.high_watermark));
@@ -234,20 +241,22 @@ impl RaftCopy {
         Ok(())
     }
 
-    /// Makes a leader of an earlier epoch resign. It would learn the epoch of a voter from a
-    /// response, but sends no request to a controller that it has removed.
+    /// Sends this controller's later epoch to the leader, which then resigns. Until then, this
+    /// controller must refuse its batches. A leader normally learns of a later epoch from the
+    /// response to an append, but it sends none to a controller that is not a voter.
     async fn report_epoch(&self, leader: NodeId, later_epoch: i32) {
         let mut request = PreVoteRequest {
             later_epoch,
             ..self.peers.pre_vote(leader, true)
         };
-        // The log of this controller may have an earlier directory of the leader.
+        // Address the leader by its id alone, because this log may be outdated and name a disk that
+        // the leader has replaced since.
         request.header.recorded_directory = Uuid::ZERO;
         let message = VoterRequest::PreVote(request).encode();
         let sent = self
             .peers
             .send(leader, message, 0, |_: &PreVoteResponse| Ok(()));
-        // The next fetch leads to another attempt.
+        // If this fails, the next fetch finds the same epochs and tries again.
         let _ = sent.await;
     }
 }
@@ -280,7 +289,9 @@ impl LogCopy for RaftCopy {
         let lost = self
             .following
             .take_if(|(it, _)| Some(*it) != leadership.leader);
-        // The end of the fetches stands for the closed connection of a leader of Barnabas.
+        // A follower normally notices a lost leader because the leader's connection closes. A
+        // leader that runs Apache Kafka opens none, so the end of the fetches is the equivalent
+        // signal.
         if lost.is_some_and(|(leader, _)| *self.shared.live_leader.borrow() == Some(leader)) {
             self.elections.forget_leader();
         }
@@ -323,6 +334,8 @@ impl LogCopy for RaftCopy {
     }
 
     fn truncate(&self, _epoch: i32, offset: i64) -> Result<(), FetchInterruption> {
+        // Fetches begin at a committed offset, or after batches that this same leader has sent. A
+        // divergence there cannot be repaired by a truncation.
         let applied = self.committed_offset();
         let diverged = Fault::Diverged { offset, applied };
         Err(FetchInterruption::Unusable(diverged.to_string()))

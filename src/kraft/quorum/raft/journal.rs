@@ -71,7 +71,8 @@ pub(crate) struct VotersVersion {
     end_offset: i64,
 }
 
-/// The tag of the field with the version that a change of the voters is based on. It is never stored.
+/// The tagged field in which a change of the voters names the [`VotersVersion`] that it is based
+/// on. The field is never written to the log.
 const BASE_VERSION_TAG: u32 = 1001;
 
 impl VotersVersion {
@@ -195,6 +196,8 @@ impl AppendQueue {
         while let Some(append) = self.queue.get(taken)
             && (taken == 0 || (batch.size() < BATCH_BYTES && append.voters.is_none()))
         {
+            // Control records cannot share a batch with metadata records, so a change of the voters
+            // is always alone in its batch.
             if append.voters.is_some() {
                 batch = batch.control();
             }
@@ -237,7 +240,8 @@ pub(crate) async fn run_proposals(
         }
         while let Some(sent) = queue.propose(&raft) {
             let proposed = clock::now();
-            // openraft never responds for an entry of a former leader that a snapshot replaces.
+            // Also stop waiting when the leadership ends. If a snapshot of the next leader replaces
+            // this entry, openraft never responds for it.
             let response = tokio::select! {
                 biased;
                 () = queue.closed.notified() => continue,
@@ -250,6 +254,8 @@ pub(crate) async fn run_proposals(
                     let _ = done.send(());
                 }
             } else {
+                // The offsets of all queued appends assumed that this batch is in the log, so they
+                // are lost with it.
                 queue.close();
             }
         }
@@ -374,6 +380,8 @@ impl QuorumJournal {
     fn push_voters(&mut self, record: &NoOpRecord, voters: Members) -> Result<(), NotAppended> {
         let current = self.queue.voters_version();
         let current = current.ok_or(NotAppended::LeadershipLost)?;
+        // The new voters were computed from a certain version. If another change was queued since,
+        // this record would undo it, or change two voters at once.
         if !record
             .tags
             .0
@@ -411,8 +419,9 @@ impl Journal for QuorumJournal {
         appended.expect("queuing never waits")
     }
 
-    /// Appends are committed in order, so waiting for the last one is enough. This node leads only
-    /// once it has applied everything that earlier leaders wrote.
+    /// Appends are committed in order, so it is enough to wait for the last one. Without an append
+    /// there is nothing to wait for, because a journal is opened only after all records of earlier
+    /// leaders are committed.
     fn committed(&mut self) -> CommitFuture {
         match self.last_append.take() {
             Some(committed) => Box::pin(committed.map_err(|_| LeadershipLost)),

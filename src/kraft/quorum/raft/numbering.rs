@@ -37,7 +37,8 @@ impl BatchPlace {
         }
     }
 
-    /// The id that compares with the last id of this log as the two logs compare in an election.
+    /// The log id to pass to openraft. It compares with the last id of this log in the same way as
+    /// the other voter's epoch and offset compare with those of this log.
     pub(super) fn id(self) -> Option<EntryId> {
         match self {
             Self::Purged => None,
@@ -53,9 +54,11 @@ pub(super) fn last_before(offset: i64, log: &MetadataLog) -> Option<EntryId> {
     Some(log_id(epoch, index))
 }
 
-/// Chooses the index of the last batch in a snapshot that replaces this log. That of the leader is
-/// preferred, because earlier releases need equal indexes. It must not be that of a batch which
-/// openraft would keep.
+/// Chooses the Raft index for the last batch of a snapshot that replaces this log.
+///
+/// The leader's index is preferred, because voters of earlier releases require equal indexes. It
+/// cannot be used if openraft would conclude from it that this log already has the snapshot's
+/// records: if that index is committed here, or has a batch of the same epoch.
 pub(super) fn index_of_snapshot(
     last: &EntryPosition,
     committed: Option<EntryId>,
@@ -75,7 +78,9 @@ impl EntryPosition {
         if self.index < 0 { 0 } else { self.end_offset }
     }
 
-    /// Returns `false` if a batch of the same epoch in this log reaches across the end offset.
+    /// Returns `false` if this position ends in the middle of a batch that this log has in the same
+    /// epoch. One leader wrote all batches of an epoch, so the two logs cannot then be copies of
+    /// each other.
     pub(super) fn is_consistent_with(&self, log: &MetadataLog) -> bool {
         let own = log.position_of(log.index_of_offset(self.end()));
         own.is_none_or(|it| it.epoch != self.epoch || it.base_offset >= self.end())

@@ -1,8 +1,8 @@
 //! The async runtime of openraft: tokio, without openraft's time limits for requests.
 //!
-//! openraft derives those limits from the heartbeat interval and from the time for which a voter
-//! refuses to replace its leader. A quick failover would so leave a slow disk no time to store a
-//! vote. The connections between voters have time limits of their own.
+//! openraft derives those limits from its heartbeat interval and its election timeout. The short
+//! times that a quick failover needs would leave a slow disk no time to store a vote. The
+//! connections between voters have timeouts of their own.
 
 use std::time::Duration;
 

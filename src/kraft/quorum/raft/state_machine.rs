@@ -63,7 +63,9 @@ impl StateMachine {
         self.applied = entries.last().map(|entry| entry.id).or(self.applied);
         let end = self.loader.position().id.end_offset;
         if self.loader.needs_snapshot() {
-            // A stop for the older release may follow at once, and waits for no task of openraft.
+            // After a downgrade, the operator may stop the node at once to start the older release,
+            // and a stop does not wait for openraft's snapshot task. So the snapshot is written
+            // here, before the downgrade is acknowledged.
             self.snapshot_writer().write_now()?;
             self.shared.snapshot_due.notify_one();
         }
@@ -96,7 +98,8 @@ impl StateMachine {
         }
     }
 
-    /// This is checked only after a commit, because an idle log needs no new snapshot.
+    /// Whether enough bytes or time have accumulated for a snapshot. This is checked only after a
+    /// commit, because an idle log needs no new one.
     fn is_snapshot_due(&self) -> bool {
         let waited = clock::now().saturating_duration_since(self.last_snapshot);
         self.shared

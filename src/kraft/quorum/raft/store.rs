@@ -71,6 +71,9 @@ impl LogStore {
         for entry in entries {
             Invariant::AppendContinuesLog
                 .check_equal(log.next_index().cast_signed(), entry.id.index.cast_signed())?;
+
+            // The state files must exist before the batch that adds a second voter does. A restart
+            // would otherwise find several voters, but no origin and no committed offset.
             if entry
                 .get_membership()
                 .is_some_and(|it| it.voter_ids().count() > 1)
@@ -95,7 +98,8 @@ impl LogStore {
         Ok(())
     }
 
-    /// A single voter stores nothing about its log until another one can depend on it.
+    /// Creates the files of `VoterState`, which a single voter does not have, before it adds a
+    /// second voter.
     fn leave_single_voter_state(&self, log: &MetadataLog) -> Result<(), Fault> {
         let Shared {
             settings,
@@ -145,6 +149,9 @@ impl LogStore {
             *self.shared.deferred_vote.lock() = election.leader.map(|_| state);
             return Ok(());
         }
+
+        // openraft requires that writes become durable in their order, across the log and the vote.
+        // Earlier appends may still be waiting for the flusher, so the log is synced first.
         let Shared { disk, dir, .. } = &*self.shared;
         log.sync()?;
         state.write(*disk, dir)
@@ -166,6 +173,8 @@ impl LogStore {
     fn purge_until(&self, last_purged: EntryId) -> Result<(), Fault> {
         let mut log = self.shared.log.lock();
         let Shared { disk, dir, .. } = &*self.shared;
+        // The ordinary case: the start moves forward within this log. It is stored first, so that a
+        // restart never looks for batches in deleted segments.
         if last_purged.index < log.next_index() {
             let end = log.end_offset();
             let offset = log.end_offset_of(last_purged.index);
@@ -179,7 +188,10 @@ impl LogStore {
             file.write(*disk, dir)?;
             return log.purge(log_start);
         }
-        // openraft purges the log before it hands over the snapshot that replaces it.
+        // Otherwise a received snapshot replaces the whole log. openraft purges before it passes
+        // the snapshot to the state machine, so `save_received_snapshot` has left the new start
+        // here. `pending` stays in the file until the old log is gone, which lets a restart finish
+        // the job.
         let Some((log_start, voters)) = self.shared.pending_install.lock().take() else {
             let start = log.end_offset();
             return Err(Fault::NoSnapshot { start });
@@ -198,7 +210,9 @@ impl LogStore {
 
 /// Returns the proposed batch, or a no-op batch if this node's earlier leadership proposed it.
 fn batch_or_no_op(proposal: Proposal, epoch: i32, end_offset: i64, now_ms: i64) -> Vec<u8> {
-    // A record of the voters does not depend on its offset, and openraft has already adopted them.
+    // Metadata records can contain their own offset, so a batch is valid only at the offset for
+    // which it was built. A record of the voters has no such dependency, and must not be replaced,
+    // because openraft has already adopted those voters.
     if proposal.epoch == epoch && (proposal.base_offset == end_offset || proposal.voters.is_some())
     {
         return proposal.batch;

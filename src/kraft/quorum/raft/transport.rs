@@ -69,11 +69,14 @@ pub(crate) struct VoterClient {
     retry_delay: Duration,
     backoff: Backoff,
     returns: watch::Receiver<()>,
-    /// The directory in the last response. With this and `acknowledged_offset`, a voter notices that
-    /// it has started with an older disk.
+    /// The directory id in the voter's last response. It is sent back with every request, like
+    /// `acknowledged_offset`, so that a voter notices when it was restarted with another or an
+    /// older disk.
     directory: Uuid,
+    /// The end of the records that the voter has acknowledged to this leader, or 0.
     acknowledged_offset: i64,
-    /// `None` unless the last request had a response. Earlier releases accept no fragments.
+    /// Whether the voter accepts fragments, which earlier releases do not. `None` before the first
+    /// response, and after a failed request.
     accepts_fragments: Option<bool>,
     fragment_size: FragmentSize,
 }
@@ -125,6 +128,7 @@ impl VoterClient {
         &mut self,
         request: AppendBatchesRequest,
     ) -> Result<AppendBatchesResponse, RequestError> {
+        // The back-off ends early when a pre-vote arrives, which suggests that the voter is back.
         if !self.retry_delay.is_zero() {
             let _ = clock::timeout(self.retry_delay, self.returns.changed()).await;
         }
@@ -201,6 +205,8 @@ impl VoterClient {
                 bytes: message.slice(position..end),
             });
             let began = clock::now();
+            // The last fragment makes the voter execute the whole request, so it gets a longer
+            // timeout.
             let work_bytes = if end == size { size } else { 0 };
             let sent = self
                 .peers
@@ -212,6 +218,8 @@ impl VoterClient {
             let elapsed = clock::now().saturating_duration_since(began);
             self.fragment_size
                 .adapt(elapsed, timeouts.request.min(timeouts.fetch));
+            // The voter decides where to continue. It may have kept earlier fragments from an
+            // interrupted attempt, or lost all of them in a restart.
             position = usize::try_from(response.received)
                 .ok()
                 .filter(|next| *next != position && *next < size)

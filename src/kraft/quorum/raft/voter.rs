@@ -134,7 +134,8 @@ pub(crate) async fn run_voter(
         info!("{OBSERVING}");
     }
     if shared.is_only_voter() {
-        // It cannot lose the contact with itself.
+        // A single voter is always its own leader. Publishing that at once avoids a warning about a
+        // missing controller during its first election.
         let leader = Some(shared.settings.node_id);
         shared.live_leader.send_replace(leader);
     }
@@ -190,8 +191,9 @@ fn raft_config(settings: &Settings) -> Config {
         // `elections.rs` triggers heartbeats and elections.
         enable_tick: false,
         heartbeat_interval: IDLE_MS,
-        // openraft refuses votes for this long after a request of a leader. Pre-votes protect a
-        // leader instead.
+        // For `election_timeout_max` after each request of a leader, openraft refuses all votes.
+        // That would delay the failover after a leader has exited, so the timeout is minimal, and
+        // pre-votes protect a live leader instead.
         election_timeout_min: 0,
         election_timeout_max: 1,
         // The quorum triggers snapshots and purges itself: snapshots by log size and time, purges
@@ -202,7 +204,8 @@ fn raft_config(settings: &Settings) -> Config {
     }
 }
 
-/// The interval of openraft's timer, which wakes up even if it is off.
+/// The interval of openraft's timer. The timer wakes the thread even when ticks are disabled, so a
+/// long interval keeps an idle node idle.
 const IDLE_MS: u64 = 24 * 3600 * 1000;
 
 /// Reacts to state changes of openraft until it fails or the quorum is stopped.
@@ -222,7 +225,7 @@ async fn follow_raft_state(
             _ = &mut stop => return Ok(()),
             changed = server.changed() => changed.map_err(|_| Fault::Ended)?,
             changed = applied_leader.changed() => changed.map_err(|_| Fault::Ended)?,
-            // Either may have another address of the leader.
+            // A change of either can change the address of the leader.
             _ = voters.changed() => {}
             _ = addresses.changed() => {}
             // Only the full metrics report a failure of openraft; their other changes are ignored
@@ -255,6 +258,9 @@ async fn publish_leadership(running: &RunningVoter) -> Result<(), Fault> {
     if next.leader == Some(this_node) && *running.shared.leadership.borrow() != next {
         let leader = this_node.0;
         let applied = *running.shared.applied_leader.borrow();
+
+        // openraft still reports this node as the leader after `abandon_leadership`, until the disk
+        // responds and the resignation is stored. That epoch must not be published again.
         let is_abandoned = epoch <= running.shared.abandoned_epoch.load(Ordering::SeqCst);
         if applied == (ElectedLeader { leader, epoch }) && !is_abandoned {
             open_proposal_queue(running, epoch).await?;

@@ -54,7 +54,8 @@ pub(super) struct FetchedRequest {
     pub(super) request: VoterRequest,
     /// Whether it reaches the leader's high watermark.
     pub(super) is_complete: bool,
-    /// Gets the epoch of this controller. The request has no effect if that is a later one.
+    /// Receives the epoch of this controller. If that is later than the leader's, the request had
+    /// no effect.
     pub(super) response: oneshot::Sender<Result<i32, RejectedRequest>>,
 }
 
@@ -126,8 +127,9 @@ impl VoterRequests<'_> {
         }
     }
 
-    /// Stores what this controller has fetched, and returns its epoch. A leader of Barnabas
-    /// counts no fetches, so a controller that may have lost its promises does this too.
+    /// Stores what this controller has fetched, and returns its epoch. Unlike an append, this is
+    /// allowed while the controller is passive, because a leader of Barnabas does not count fetches
+    /// as acknowledgements.
     async fn store_fetched(
         &self,
         request: &VoterRequest,
@@ -149,13 +151,16 @@ impl VoterRequests<'_> {
                 return Err(RejectedRequest::Invalid("it is never fetched"));
             }
         };
-        // A voter is in contact with a leader of Barnabas only if the requests of that leader arrive.
+        // A successful fetch counts as contact only where fetching is the normal way to get the
+        // log. A voter that a leader of Barnabas cannot reach acknowledges nothing, so it must go
+        // on as if it had no leader.
         let is_of_kafka = self.shared.kafka_voters.contains(NodeId(leader.leader));
         if own.epoch == leader.epoch && (is_of_kafka || !self.shared.is_voter()) {
             self.elections.leader_seen(NodeId(leader.leader), None);
             if is_complete {
-                // A directory that is not among the current voters has promised nothing, and a
-                // leader of Apache Kafka counts a voter whatever it may have lost.
+                // Having all committed records is enough here. A controller that is not a voter has
+                // no votes to remember, and a leader that runs Apache Kafka counts a voter
+                // regardless of what it may have lost.
                 self.shared.voter_state.lock().caught_up()?;
             }
         }
@@ -179,8 +184,9 @@ impl VoterRequests<'_> {
         }
     }
 
-    /// Returns the epoch that makes a leader obsolete although openraft does not know it: this voter
-    /// may have voted in it before it lost its disk.
+    /// Checks a leader against what this voter may have forgotten. If it may have voted in a later
+    /// epoch before it lost its disk, it must acknowledge nothing to this leader, and that epoch is
+    /// returned. openraft cannot make this check, because its stored vote was lost with the disk.
     fn check_leader(&self, vote: &VoteState) -> Result<Option<Vote<i32>>, RejectedRequest> {
         let eligibility = self.shared.voter_state.lock().eligibility();
         if eligibility.is_passive() {
@@ -196,6 +202,8 @@ impl VoterRequests<'_> {
     fn detect_older_disk(&self, request: &AppendBatchesRequest) -> Result<(), Fault> {
         let is_older = request.header.excludes(self.shared.settings.directory_id.0)
             || request.acknowledged_offset > self.shared.log.lock().end_offset();
+        // Only a current leader is evidence. What a former one has seen acknowledged may have been
+        // truncated legitimately since.
         let is_current = request.vote.epoch >= self.elections.epoch();
         let mut state = self.shared.voter_state.lock();
         if is_older && is_current && !state.is_catching_up() {
@@ -263,7 +271,9 @@ impl VoterRequests<'_> {
     fn record_catching_up(&self, request: &AppendBatchesRequest) -> Result<(), Fault> {
         let batches = Batches::new(&request.batches).count();
         let last_index = request.before.index.max(-1) + i64::try_from(batches).unwrap_or(0);
-        // A new leader learns what its predecessors have committed only with its own first commit.
+        // The commit index of a new leader can be outdated until it has committed a record of its
+        // own epoch. Only from then on does reaching that index prove that no committed record is
+        // missing.
         let committed = &request.committed;
         if (0..=last_index).contains(&committed.index) && committed.epoch == request.vote.epoch {
             self.shared.voter_state.lock().caught_up()?;
@@ -274,7 +284,8 @@ impl VoterRequests<'_> {
         Ok(())
     }
 
-    /// Takes over the origin of a leader whose log this voter now shares.
+    /// Adopts the [`LogOrigin`](crate::storage::origin::LogOrigin) of a leader whose batches or
+    /// snapshot this voter has accepted.
     fn adopt_origin(&self, header: &RequestHeader) -> Result<(), Fault> {
         let mut state = self.shared.voter_state.lock();
         let origin = header.log_origin();
@@ -306,12 +317,17 @@ impl VoterRequests<'_> {
             entries: Vec::new(),
             leader_commit: None,
         };
+
+        // The batches do not continue this log, so openraft gets the request without them. It still
+        // checks the leader's vote, and reports a conflict if the preceding batch is missing.
         let BatchPlace::Found(before) = place else {
             return Ok(append);
         };
         let committed = request.committed.end();
         let own = numbering::last_before(committed, &self.shared.log.lock());
-        // Beyond the batch that both logs have, this log may differ from that of the leader.
+        // Only what is known to equal the leader's log may be committed. After `before`, this log
+        // may still have batches of an earlier leader, so the commit index advances beyond it only
+        // with the batches of this request.
         let index = |id: &Option<EntryId>| id.map(|id| id.index);
         append.leader_commit = std::cmp::min_by_key(own, before, index);
         for (index, batch) in (before.map_or(0, |id| id.index + 1)..).zip(batches) {
@@ -390,7 +406,9 @@ impl VoterRequests<'_> {
         } else {
             let committed = self.shared.voter_state.lock().committed_offset();
             let committed = committed.max(*self.shared.high_watermark.borrow());
-            // openraft refuses the request of an earlier leader by its epoch.
+            // A different epoch at this index is an ordinary conflict, unless this voter's batch is
+            // committed. A former leader may well send such a batch, and openraft refuses its
+            // request by the epoch.
             leader.epoch >= self.elections.epoch() && own.last_offset < committed
         };
         if contradicts {
@@ -403,7 +421,8 @@ impl VoterRequests<'_> {
     async fn vote(&self, request: &GrantVoteRequest) -> Result<Bytes, RejectedRequest> {
         self.check_candidate(request)?;
         let last = BatchPlace::of(&request.last, &self.shared.log.lock()).id();
-        // At the log start, the id has the epoch of this log, whatever the candidate has there.
+        // `BatchPlace` gives a position at the log start the epoch that this log has there. The
+        // election must compare the candidate's own epoch, so that is put back.
         let last = last.map(|id| log_id(request.last.epoch, id.index));
         let vote = VoteRequest::new(request.vote.to_raft_vote(), last);
         let response = self.raft.vote(vote).await.map_err(consensus_fault)?;
@@ -414,7 +433,9 @@ impl VoterRequests<'_> {
         Ok(wire::encode_response(&response))
     }
 
-    /// Holds this voter to what it may have promised before it lost its disk.
+    /// Refuses a vote that could contradict what this voter did before it lost its disk: a second
+    /// vote in the same epoch, or a vote for a candidate that lacks records which it had
+    /// acknowledged.
     fn check_candidate(&self, request: &GrantVoteRequest) -> Result<(), RejectedRequest> {
         if request.header.excludes(self.shared.settings.directory_id.0) {
             return Err(RejectedRequest::Directory);
@@ -442,7 +463,8 @@ impl VoterRequests<'_> {
         connection: watch::Receiver<()>,
     ) -> Result<Bytes, RejectedRequest> {
         let vote = &fragment.vote;
-        // The sender then probes this voter, and learns of the newer epoch.
+        // The response to a fragment cannot carry an epoch. After this error the sender sends a
+        // heartbeat, whose response does.
         if self.check_leader(vote)?.is_some() || vote.epoch < self.elections.epoch() {
             return Err(RejectedRequest::Invalid(
                 "the epoch of its sender has ended",
@@ -490,8 +512,10 @@ impl VoterRequests<'_> {
         &self,
         request: &InstallSnapshotRequest,
     ) -> Result<VoteState, RejectedRequest> {
-        // A snapshot that openraft refuses must not remain beside a log that ends before it. After
-        // this heartbeat, only the sender changes the log.
+        // The snapshot is stored before openraft sees it. If openraft then refused the leader, the
+        // file would remain beside a log that ends before it, and replace that log at the next
+        // start. So an empty append checks the leader first. Requests are executed one at a time,
+        // so no other leader can intervene afterwards.
         let heartbeat = AppendBatchesRequest {
             vote: request.vote.clone(),
             ..AppendBatchesRequest::default()
@@ -530,7 +554,9 @@ impl VoterRequests<'_> {
         Ok(VoteState::from(&response.vote))
     }
 
-    /// A rebuild or a restore may have been a mistake, and this voter may have the only newer metadata.
+    /// Copies this voter's log aside before the snapshot of a rebuilt quorum replaces it. The
+    /// rebuild or restore may have been a mistake, and this may be the only copy of the newer
+    /// metadata.
     fn keep_replaced_metadata(&self, request: &InstallSnapshotRequest) {
         let own = self.shared.voter_state.lock().origin();
         if own.is_known() && request.header.log_origin().rebuilds > own.rebuilds {
@@ -562,7 +588,8 @@ impl VoterRequests<'_> {
             return Ok(());
         };
         self.check_batch(&request.vote, index, EpochAndOffset { epoch, offset }, None)?;
-        // openraft truncates the log at an entry that conflicts with an append.
+        // openraft has no call that truncates the log. But it does truncate at the previous entry
+        // of an append if the epoch there differs, so an empty append has that effect.
         let conflict = self.raft.append_entries(AppendEntriesRequest {
             vote: request.vote.to_raft_vote(),
             prev_log_id: Some(log_id(epoch, index)),

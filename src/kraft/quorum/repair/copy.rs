@@ -168,7 +168,9 @@ impl CopyReader {
     fn add(&mut self, batch: &Batch<'_>, applied: i64, new: &mut Vec<Vec<u8>>) {
         let header = &batch.header;
         let end = batch.header.next_offset();
-        // A fetched snapshot has replaced this batch, and the node was killed before the deletion.
+        // A batch at or after the end of the snapshot cannot have an older epoch than the snapshot.
+        // It is left from a log that a fetched snapshot has replaced, and that the node was about
+        // to delete when it was killed.
         if end >= applied && header.partition_leader_epoch < self.loader.position().id.epoch {
             return;
         }

@@ -1,8 +1,9 @@
 //! Replaces the metadata log of one stopped controller by a snapshot of a chosen copy.
 //!
 //! The snapshot has a far higher offset and epoch than any copy, so this controller wins the next
-//! election, and all other nodes fetch the snapshot as if they had fallen behind. Counters in the
-//! metadata jump too, because the partitions may contain values that only the lost copies knew.
+//! election, and all other nodes fetch the snapshot as if they had fallen behind. Leader epochs and
+//! producer ids in the metadata jump too, because the logs of partitions may contain values that
+//! were recorded only in the lost copies.
 
 use std::path::{Path, PathBuf};
 
@@ -45,7 +46,8 @@ pub struct Rebuild<'a> {
 }
 
 impl Rebuild<'_> {
-    /// Whether the log names the voters no longer, so that `kraft.version` returns to 0.
+    /// Whether the rebuild changes voters that are recorded in the log. They then come from the
+    /// options again, and `kraft.version` returns to 0.
     pub fn lowers_kraft_version(&self) -> bool {
         self.chosen.names_voters() && self.chosen.voters != self.voters
     }
@@ -90,14 +92,16 @@ impl Rebuild<'_> {
         static_voters(&self.voters)
     }
 
-    /// A repeated leader epoch would hide a divergence of replicas, and a repeated producer id would
-    /// make new records look like duplicates.
+    /// The records of the chosen copy, with raised leader epochs and producer ids. A reused leader
+    /// epoch would hide a divergence of replicas, and a reused producer id would make new records
+    /// look like duplicates.
     fn records(&self) -> Vec<Record> {
         let mut image = self.chosen.image.clone();
         let next = self.highest(|copy| copy.image.next_producer_id.map_or(0, |id| id.0));
         image.next_producer_id = Some(ProducerId(next + OFFSET_GAP));
         let mut records = image.records();
-        // By this epoch, brokers know the partitions that they must still load from the backup.
+        // A partition that still has the leader epoch of a restore keeps it, because that epoch is
+        // how brokers recognize the partitions that they must load from the backup.
         let restored = image.restore().map(|it| it.epoch);
         for record in &mut records {
             if let Record::Partition(partition) = record
@@ -147,7 +151,7 @@ fn static_voters(voters: &[NodeId]) -> VoterInfo {
     }
 }
 
-/// Returns the directory with the former files.
+/// Replaces the log by a snapshot of `records`, and returns the directory with the former files.
 fn replace_log(
     disk: Disk,
     (data_dir, directory): (&Path, DirectoryId),
@@ -159,6 +163,8 @@ fn replace_log(
     let dir = data_dir.join(PARTITION_DIR);
     disk.create_dir_all(&dir).context("create", &dir)?;
 
+    // The snapshot is written before any old file is moved, so a crash never leaves the directory
+    // without metadata.
     snapshot::write(disk, &dir, id, header, records, header.last_timestamp)?;
     let former = set_other_files_aside(disk, &dir, id)?;
 

@@ -41,7 +41,8 @@ impl VoterConnections {
         self.pool.close();
     }
 
-    /// Does the same for the followers that run Apache Kafka, which ignore closed connections.
+    /// Sends EndQuorumEpoch to the followers that run Apache Kafka, so that they too elect another
+    /// leader at once. They do not react to a closed connection.
     pub(crate) async fn end_epoch(&self, epoch: i32) {
         let voters = self.shared.kafka_voters.ids().into_iter();
         let requests = voters.map(|id| async move {

@@ -62,13 +62,15 @@ impl KafkaVoter<'_> {
                 let later = self.replicate(request.vote.epoch, end).await?;
                 Ok(encode_response(&later.unwrap_or(request.vote)))
             }
-            // The sender probes this voter next, and then sends whole requests.
+            // The voter has changed to Apache Kafka during a transfer. After this error the leader
+            // sends a heartbeat, and from then on whole requests.
             VoterRequest::Fragment(_) => Err(RequestError::failed("it now runs Apache Kafka")),
         }
     }
 
     async fn pre_vote(&self, request: &PreVoteRequest) -> Result<PreVoteResponse, RequestError> {
-        // The fetches of this voter show that it reaches its leader.
+        // A follower probes whether it can connect to its leader. A leader that runs Apache Kafka
+        // is followed by fetching, which proves that already.
         if request.is_probe && request.later_epoch == 0 {
             return Ok(PreVoteResponse::default());
         }
@@ -84,7 +86,8 @@ impl KafkaVoter<'_> {
         let epoch = self.shared.leadership.borrow().epoch.0.max(log_end.epoch);
         let mut response = self.ask_for_vote(epoch, log_end, true).await?;
         if response.leader_epoch > epoch {
-            // Kafka compares the logs only in its own epoch.
+            // Kafka refuses a pre-vote of an earlier epoch without comparing the logs, so ask again
+            // in its own epoch.
             let later = response.leader_epoch;
             response = self.ask_for_vote(later, log_end, true).await?;
         }
@@ -157,7 +160,8 @@ impl KafkaVoter<'_> {
         if fetched().is_none() {
             let own_epoch = self.begin_epoch(epoch).await?;
             if own_epoch > epoch {
-                // The other followers would refuse the next election until their timeout.
+                // This leadership is over. Closing the connections shows that to the other
+                // followers, which would otherwise refuse pre-votes until their fetch timeout.
                 let others = self.shared.other_voters().into_iter();
                 others.for_each(|voter| self.pool.disconnect(voter));
                 return Ok(Some(VoteState::in_epoch(own_epoch)));

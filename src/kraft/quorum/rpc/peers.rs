@@ -22,7 +22,8 @@ use barnabas_protocol::records::control::VoterEndpoint;
 
 const LOGGER: &str = "barnabas::quorum::rpc::peers";
 
-/// A request gets the time limit of requests once more for each such number of bytes.
+/// The timeout of a request grows by one `controller.quorum.request.timeout.ms` for each this many
+/// bytes that the receiver must process.
 const BYTES_PER_TIMEOUT: usize = 2 << 20;
 
 /// The encoded response of another voter.
@@ -95,8 +96,10 @@ pub(crate) struct Peers {
     transport: Arc<dyn VoterTransport>,
     pub(crate) shared: Arc<Shared>,
     activities: Arc<Mutex<BTreeMap<NodeId, VoterActivity>>>,
+    /// Changes when a voter seems to be back, which ends the back-off of failed appends.
     pub(crate) returns: watch::Sender<()>,
-    /// The last epoch in which this node has resigned by plan.
+    /// The last epoch whose leadership this node has given up on purpose, and not because of a
+    /// failure.
     resigned_epoch: Arc<AtomicI32>,
 }
 
@@ -149,8 +152,9 @@ impl Peers {
         self.returns.send_replace(());
     }
 
-    /// The directory with which a voter has just responded, or zero. An older response may come from
-    /// a disk that was replaced under another leader.
+    /// The directory id in a recent response of a voter, or zero. An older one is not used, because
+    /// the voter's disk may have been replaced since, and it would take the stale id for proof that
+    /// it has lost records.
     pub(crate) fn recent_directory(&self, voter: NodeId) -> Uuid {
         let activity = self.activity(voter);
         let is_recent = |at: Instant| clock::now() < at + self.shared.settings.timeouts.fetch;
@@ -200,8 +204,8 @@ impl Peers {
         voters.for_each(|voter| self.transport.disconnect(voter));
     }
 
-    /// Whether a late append of this epoch must not open a new connection, which would keep a
-    /// follower waiting.
+    /// Whether this node has resigned from this epoch on purpose. A late append must then not be
+    /// sent: it would open a new connection, and the follower would wait for a leader that is gone.
     pub(crate) fn has_resigned(&self, epoch: i32) -> bool {
         epoch <= self.resigned_epoch.load(Ordering::Relaxed)
     }
@@ -251,8 +255,9 @@ impl Peers {
         response
     }
 
-    /// An earlier release executes requests that are meant for another voter. Only its directory
-    /// shows that one node responds for two, and either of the connections may be the wrong one.
+    /// Fails if another voter has responded with the same directory id. Earlier releases do not
+    /// check whether a request is meant for them, so with a wrong address one node would be counted
+    /// twice. Either connection may be the wrong one, so both are closed.
     pub(crate) fn check_unique(&self, voter: NodeId, directory: Uuid) -> Result<(), RequestError> {
         let activities = self.activities.lock();
         let mut others = activities.iter().filter(|(id, _)| **id != voter);
@@ -265,7 +270,7 @@ impl Peers {
         )))
     }
 
-    /// Earlier releases may send zero instead of their directory.
+    /// Records the directory id in a response. Earlier releases send zero, which is ignored.
     pub(crate) fn record_directory(&self, voter: NodeId, directory: Uuid) {
         if directory != Uuid::ZERO {
             self.activities.lock().entry(voter).or_default().directory = Some(directory);

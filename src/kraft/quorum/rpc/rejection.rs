@@ -86,7 +86,8 @@ impl RejectedRequest {
         }
     }
 
-    /// openraft fails a request only after it has stopped: with the node, or after a logged fault.
+    /// Whether the request failed because the quorum has stopped. openraft returns an error only
+    /// then: the node is shutting down, or a fault was logged already.
     fn is_due_to_stop(&self) -> bool {
         matches!(self, Self::Fault(Fault::Ended | Fault::Consensus { .. }))
     }

@@ -14,12 +14,15 @@ use barnabas_protocol::codec::{self, Field, Malformed, message};
 use barnabas_protocol::records::control::VoterEndpoint;
 
 message! {
-    /// Whom the sender means, and in which quorum. An address may lead to any node, and openraft
-    /// would count the response of one voter for another.
+    /// Identifies the intended receiver of a request, and the quorum of its sender. An address may
+    /// lead to any node, and without this check openraft would count the response of one voter for
+    /// another.
     pub(crate) struct RequestHeader {
         receiver: i32 = -1,
+        // The directory id in the receiver's last response, or zero.
         receiver_directory: Uuid,
         voters: Vec<i32>,
+        // This and `origin` are the `LogOrigin` of the sender.
         rebuilds: i32,
         origin: i64,
     } tagged {
@@ -27,8 +30,9 @@ message! {
         0 recorded_directory: Uuid,
     }
 
-    /// What a controller that fetches needs beside the records. `index` is the Raft index of the
-    /// first batch in the response, or of the batch after the snapshot that the response names.
+    /// A tagged field in the response to a controller's fetch, which describes the leader's Raft
+    /// log. `index` is the Raft index of the first batch in the response, or of the batch after the
+    /// snapshot that the response names.
     pub(crate) struct LeaderLog {
         index: i64,
         rebuilds: i32,
@@ -50,9 +54,12 @@ message! {
         end_offset: i64 = -1,
     }
 
-    /// What the leader has about the receiver while that does not accept its requests
-    /// (`second_cluster.rs`). `silence_ms` is 0 at other times, and -1 from earlier releases.
-    /// `listeners` are those of the voter's registration; the request was sent to `host` and `port`.
+    /// What a leader has on record about a voter that does not accept its requests. With it, the
+    /// receiver can detect that it has formed a second cluster (`second_cluster.rs`).
+    ///
+    /// `silence_ms` is the time since the voter last acknowledged an append. It is 0 while the
+    /// voter responds, and -1 from earlier releases. `listeners` are those of the voter's
+    /// registration, and `host` and `port` are the address to which this request was sent.
     pub(crate) struct MissingVoter {
         silence_ms: i64 = -1,
         listeners: Vec<VoterEndpoint>,
@@ -231,7 +238,8 @@ impl VoterRequest {
         }
     }
 
-    /// Whether a voter can have these epochs and log positions, and can count on from them.
+    /// Whether the epochs and log positions are consistent with each other, and small enough that
+    /// counting on from them cannot overflow.
     pub(crate) fn has_possible_numbers(&self) -> bool {
         let epoch = match self {
             Self::Append(message) => message.vote.epoch,
@@ -306,7 +314,8 @@ impl RequestHeader {
         }
     }
 
-    /// Whether the sender has just seen another directory of the receiver.
+    /// Whether the sender expects the receiver to have another directory than this one, because it
+    /// has recently responded with that.
     pub(crate) fn excludes(&self, directory: Uuid) -> bool {
         ![Uuid::ZERO, directory].contains(&self.receiver_directory)
     }

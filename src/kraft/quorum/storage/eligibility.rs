@@ -9,7 +9,8 @@ pub(crate) struct EpochAndOffset {
     pub(crate) offset: i64,
 }
 
-/// The upper limit of what a voter may have promised before it lost its log.
+/// An upper bound for the votes and acknowledgements that a voter may have sent before it lost its
+/// log. It is derived from the epochs and logs of the other voters.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct LostPromises {
     /// The voter may have voted in this epoch, so earlier leaders must get no acknowledgement.
@@ -28,7 +29,7 @@ pub(crate) struct Eligibility {
     /// Known once enough other voters have responded to this process, and only while catching up.
     pub(crate) lost_promises: Option<LostPromises>,
     pub(crate) origin: LogOrigin,
-    /// The most rebuilds of any voter's log.
+    /// The highest number of rebuilds that any voter has reported for its log.
     pub(crate) newest_rebuild: i32,
 }
 

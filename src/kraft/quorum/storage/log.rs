@@ -94,6 +94,8 @@ impl MetadataLog {
         // Raft indexes count from 0 until `set_log_start` receives the actual log start.
         for (at, offset) in offsets.iter().enumerate() {
             let is_newest = at + 1 == offsets.len();
+            // A segment with a torn tail is the end of the log. Later segment files may exist, but
+            // must not contain batches.
             if !log.load_segment(*offset, is_newest)? {
                 log.delete_empty_segments(&offsets[at + 1..])?;
                 break;
@@ -275,6 +277,9 @@ impl MetadataLog {
     fn roll(&mut self) -> Result<(), Fault> {
         self.must_roll_next = false;
         let full = self.segments.last_mut().expect("a log has a segment");
+
+        // The full segment is synced before the next one exists. That is why only the newest
+        // segment can have a torn tail, and why `sync` needs to sync only that one.
         full.close()?;
         self.write_producer_snapshot()?;
         self.new_segment()?;
@@ -343,6 +348,8 @@ impl MetadataLog {
         while self.segments.len() > 1 && self.segments[1].base_offset <= log_start.offset {
             self.archived.push_back(self.segments.remove(0).file_size());
         }
+        // Retention may have released these segments while they were still part of the Raft log, in
+        // which case they can be deleted now.
         self.delete_segments_before(self.retained_from)
     }
 
@@ -516,7 +523,8 @@ impl MetadataLog {
         &self.voters.newest().voters
     }
 
-    /// Whether only the snapshot from formatting contains the voters, which brokers never fetch.
+    /// Whether the voters are only in the snapshot that `format` has written. Brokers never fetch
+    /// that snapshot, so the first leader must copy the voters into the log.
     pub(crate) fn lacks_initial_voters(&self) -> bool {
         self.kraft_version() > 0 && !self.voters.has_changes() && self.log_start.offset == 0
     }
@@ -570,7 +578,8 @@ impl MetadataLog {
         Ok(())
     }
 
-    /// A leader epoch that started in an archived segment may continue in the loaded segments.
+    /// The leader epochs of the archived and the loaded segments. An epoch that began in an
+    /// archived segment and continues in the loaded ones keeps its earlier start.
     fn all_epochs(&self) -> Vec<(i32, i64)> {
         let mut epochs = self.archived_epochs.clone();
         if let Some((first, start)) = self.epochs.first() {

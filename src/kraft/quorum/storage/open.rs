@@ -54,6 +54,9 @@ pub(crate) fn open(settings: &Settings, disk: Disk) -> Result<OpenedLog, Fault> 
     };
     let saved = LogStartFile::read(disk, &dir)?;
     let mut log = MetadataLog::open(config, voters.clone(), first_offset_to_load(saved, newest))?;
+
+    // A controller that is not a voter has the file `quorum-voter`. A log with records but without
+    // that file was therefore written while this node was a broker.
     let is_listed = log.members().get_node(&settings.node_id.0).is_some();
     let is_of_broker = !is_listed && log.end_offset() > 0 && !VoterFile::exists(disk, &dir);
     if settings.is_controller && is_of_broker {
@@ -95,7 +98,8 @@ pub(crate) fn open(settings: &Settings, disk: Disk) -> Result<OpenedLog, Fault> 
 /// Moves the log of a broker that has become a controller into a directory within a new `dir`. A
 /// controller may not vote with it, but it may be the last copy for a rebuild.
 fn set_copy_of_broker_aside(disk: Disk, settings: &Settings, dir: &Path) -> Result<(), Fault> {
-    // After a crash, a broker takes this name for that of a deleted partition.
+    // A directory cannot be moved into itself, so it gets a temporary name first. That name has the
+    // form of a deleted partition, so after a crash a broker removes it instead of failing on it.
     let moving = with_suffix(dir, &format!(".{:032x}-delete", 0));
     if disk.exists(&moving) {
         disk.remove_dir_all(&moving).context("remove", &moving)?;
@@ -144,6 +148,8 @@ fn apply_log_start(
 ) -> Result<(), Fault> {
     let (log_start, replaces_log) = choose_log_start(log, saved, newest);
     let start = log_start.offset;
+    // The records before the log start exist only in a snapshot. Without one that reaches the
+    // start, the image would silently lack them.
     if start > newest.map_or(0, |id| id.end_offset) {
         return Err(Fault::NoSnapshot { start });
     }
@@ -152,6 +158,8 @@ fn apply_log_start(
         pending: None,
     };
     if replaces_log {
+        // An installation stays marked as pending until the old log is deleted, so that a crash
+        // during this step leads to the same decision at the next start.
         let mut replacing = settled;
         replacing.pending = saved.pending.map(|_| log_start);
         write_if_changed(disk, dir, saved, replacing)?;
@@ -197,12 +205,15 @@ fn choose_log_start(
         // installation was refused or the log has caught up.
         let pending = saved.pending.filter(|pending| is_after(pending, id));
         if let Some(pending) = pending.filter(|pending| !log.has_batch_ending_at(pending)) {
-            // A log that continues the snapshot is the new one, and may have acknowledged records.
+            // The crash may also have come after the old log was replaced. A log that begins
+            // exactly at the end of the snapshot, in no earlier epoch, is the new one. It may
+            // contain acknowledged records, and must be kept.
             let is_later = log.first_epoch().is_none_or(|epoch| epoch >= pending.epoch);
             return (pending, first != pending.offset || !is_later);
         }
-        // Apache Kafka marks no installation. The log that it was about to delete may be longer
-        // than the snapshot, but then ends in an earlier epoch.
+        // Apache Kafka stores a fetched snapshot and then deletes its log, without a mark in
+        // between. The log that it was about to delete ends before the snapshot, or is longer but
+        // ends in an earlier epoch.
         let is_outdated = log.first_epoch().is_some() && log.last_epoch() < id.epoch;
         if id.end_offset > log.end_offset() || is_outdated {
             let known = saved.current.filter(|current| is_after(current, id));

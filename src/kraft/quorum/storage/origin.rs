@@ -15,8 +15,9 @@ pub(crate) struct LogOrigin {
 }
 
 impl LogOrigin {
-    /// The origin that each voter derives by itself from the first committed batch, whose checksum
-    /// covers its time and its leader.
+    /// The origin of a log that begins with a batch with this checksum. All voters of a quorum
+    /// derive the same value without exchanging it. Another quorum gets a different one, because
+    /// the checksum covers the time of the batch and the id of its leader.
     pub(crate) fn of_first_batch(checksum: u32) -> Self {
         Self {
             rebuilds: 0,

@@ -1,5 +1,6 @@
-//! What one of several controllers stores about its log, so that a restart makes it neither a reliable
-//! voter too early nor willing to overwrite committed records. Kafka ignores both files.
+//! The state that a controller stores about its log, unless it is the only voter. After a restart,
+//! it keeps the controller from counting as a reliable voter too early, and from overwriting
+//! committed records. Kafka ignores both files.
 //!
 //! - `quorum-voter` (JSON, synced) has the origin of the log, and whether the voter is catching up:
 //!   it may have lost records or votes, and has not yet copied all committed records from a leader.
@@ -30,7 +31,8 @@ const COMMITTED_FILE: &str = "quorum-committed";
 pub(crate) struct VoterFile {
     pub(crate) is_catching_up: bool,
     pub(crate) origin: LogOrigin,
-    /// The most rebuilds of any voter's log. A log with fewer was given up and must not lead again.
+    /// The highest number of rebuilds that any voter has reported. A log with fewer was replaced by
+    /// the operator, and must not lead again.
     pub(crate) newest_rebuild: i32,
     /// Whether this controller is a voter only where the log names its directory (KIP-853). One that
     /// has joined by `controller.quorum.voters` on a new disk is a voter by its id alone, until it is
@@ -146,17 +148,26 @@ impl VoterState {
             lost_promises: None,
             committed_offset,
         };
+
+        // An empty log may belong to a new cluster or to a replaced disk, and the node cannot
+        // distinguish the two. It assumes the worse case until the other voters have responded.
         if end == 0 {
             state.store(VoterFile {
                 is_catching_up: true,
                 ..VoterFile::default()
             })?;
         }
+
+        // The log ends before an offset that was once committed in it, so it has lost records. The
+        // flag is synced before the offset is lowered, or a crash in between would erase the
+        // evidence.
         if committed_offset > end {
             state.start_catching_up()?;
             state.write_committed_offset(end)?;
         }
         state.update_binding(log, settings)?;
+        // An operator has added static voters to the options of a single voter. Its log must win
+        // against their empty ones.
         let last_voters = QuorumState::read_voters(disk, dir)?;
         let was_single = last_voters.is_some_and(|(_, it)| it == [settings.node_id].into());
         if end > 0 && was_single && log.kraft_version() == 0 {
@@ -165,7 +176,9 @@ impl VoterState {
         Ok(state)
     }
 
-    /// A single voter has committed its whole log, and no other voter has a copy of it.
+    /// Protects the log of a voter that has been alone so far. All its records are committed, and
+    /// no other voter has a copy, so it stores that offset and an origin before any other voter can
+    /// lead.
     fn keep_log_of_single_voter(
         &mut self,
         settings: &Settings,
@@ -188,7 +201,9 @@ impl VoterState {
         };
         let is_this_node = [Uuid::ZERO, settings.directory_id.0].contains(&listed.directory)
             || !self.stored.is_bound_to_directory;
-        // A log that is being copied passes through the time in which its first voter was alone.
+        // While a log is being copied, it can end at the time when the cluster's first voter was
+        // alone. If that voter is this node on a new disk, it must not conclude that it is the only
+        // voter and elect itself.
         let is_history = self.is_catching_up()
             && log.kraft_version() > 0
             && log.members().voter_ids().count() == 1;
@@ -207,7 +222,10 @@ impl VoterState {
         })
     }
 
-    /// Binds this controller to its directory once the committed voters name that, or lack its id.
+    /// Updates `is_bound_to_directory` from the committed voters. Static voters have no
+    /// directories, so there the id is enough. Once the voters name this directory, or no longer
+    /// contain this id, the id alone is not enough any more. While they name another directory,
+    /// nothing changes.
     fn update_binding(&mut self, log: &MetadataLog, settings: &Settings) -> Result<(), Fault> {
         let last = log.index_of_offset(self.committed_offset).checked_sub(1);
         let voters = &log.voter_history().at(last).1.voters;
@@ -259,8 +277,12 @@ impl VoterState {
         })
     }
 
-    /// Each result is valid by itself. The first epoch stays, since later ones may belong to an
-    /// election that needs this voter. The log end follows, since a longer log may be gone for good.
+    /// Records what a pre-vote has shown about the votes and records that this voter may have lost.
+    ///
+    /// Every proven result is a valid bound by itself, so the parts that block least are kept. The
+    /// epoch stays that of the first result, because a later epoch may be that of an election which
+    /// needs this voter. The log end is that of the latest result, because the voter with a longer
+    /// log may be gone for good.
     pub(crate) fn learn(&mut self, promises: LostPromises) {
         self.lost_promises = match self.lost_promises {
             _ if !self.is_catching_up() => None,
@@ -299,7 +321,8 @@ impl VoterState {
         if self.files.is_none() {
             return Ok(());
         }
-        // An observer waits for the origin of the leader, which may no longer have the first batch.
+        // A voter derives the origin from the first batch. An observer does not, and adopts the
+        // leader's instead, which may have another source if the leader no longer has that batch.
         if !self.stored.origin.is_known()
             && self.is_voter(log, settings)
             && let Some(first) = log.position_of(0).filter(|it| it.base_offset == 0)
@@ -331,7 +354,8 @@ impl VoterState {
     }
 }
 
-/// Every line has the same length, so that it overwrites the previous one.
+/// The content of `quorum-committed`. It always has the same length, so it can be overwritten in
+/// place.
 fn committed_line(offset: i64) -> String {
     format!("{offset:020} {:08x}\n", crc32c(&offset.to_be_bytes()))
 }
