@@ -54,7 +54,8 @@ pub trait StoredRecord: Sized {
     /// The encoded value; `None` for a tombstone.
     fn value(&self) -> Option<Vec<u8>>;
 
-    /// Headers for what the value cannot hold. Apache Kafka and earlier releases ignore them.
+    /// Record headers for data that Kafka's schema of the value has no field for. Apache Kafka and
+    /// earlier releases ignore them.
     fn headers(&self) -> Vec<OwnHeader> {
         Vec::new()
     }

@@ -1,6 +1,7 @@
 //! Asks the leaders of partitions where the epochs of their logs end (OffsetForLeaderEpoch).
 //!
-//! A partition without a leader gets no result at once, and one whose leader is silent after a second.
+//! The lookup never waits for an election. A partition without a leader is left out of the result
+//! at once, and one whose leader does not respond is left out after a second.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -50,7 +51,8 @@ struct CachedEnd {
 #[derive(Clone, Copy)]
 enum Reply {
     End(i64),
-    /// The broker runs, but it or this one has not applied the last election yet.
+    /// The leader and this broker disagree on the leadership, because one of them has not applied
+    /// the last election yet. A retry will help soon.
     NotReady,
 }
 
@@ -70,7 +72,8 @@ impl EpochEnds {
         }
     }
 
-    /// The end offsets of epochs, as far as their leaders report them.
+    /// Returns the end offset of each epoch. Epochs whose leader does not report it in time are
+    /// missing from the result.
     pub(super) async fn find(&self, mut wanted: Vec<LogEpoch>) -> BTreeMap<LogEpoch, i64> {
         let deadline = clock::now() + TIMEOUT;
         let mut ends = BTreeMap::new();
@@ -94,7 +97,8 @@ impl EpochEnds {
         ends
     }
 
-    /// The log end offsets of the partitions of these epochs, as far as their leaders report them.
+    /// Returns the log end offset of each epoch's partition, which is the end of its current epoch.
+    /// Partitions whose leader does not report it in time are missing from the result.
     pub(super) async fn find_log_ends(&self, wanted: Vec<LogEpoch>) -> BTreeMap<LogEpoch, i64> {
         let image = (self.leaders.image)();
         let current_epochs = wanted.iter().filter_map(|it| current(&image, *it));
@@ -136,7 +140,8 @@ impl EpochEnds {
         replies
     }
 
-    /// Returns `None` if the replica is offline.
+    /// Looks up the end of an epoch in a log that this broker leads; `None` if the replica is
+    /// offline.
     fn ask_own_log(&self, wanted: LogEpoch, current_epoch: LeaderEpoch) -> Option<Reply> {
         let partition = self.replicas.partition(wanted.topic, wanted.index)?;
         if partition.is_offline() {

@@ -1,18 +1,22 @@
 //! Keeps memory free for the state that this broker loads when another one stops.
 //!
-//! Keys are spread evenly. So each replicated partition of which this broker is the preferred leader keeps
-//! a multiple of its own size free, and each other one that it leads uses that room.
+//! The size of the state on other brokers is unknown here, but keys are spread evenly over
+//! partitions, so it can be estimated from this broker's own. Each replicated partition of which
+//! this broker is the preferred leader reserves a multiple of its own size. A partition that it
+//! leads in place of another broker uses up that reserve.
 //!
-//! In a rolling restart, a broker leads up to twice as many partitions as usual, which changes nobody's
-//! admission. After a stop of all three replicas it may lead three times as many, which must only fit.
+//! In a rolling restart, a broker leads up to twice as many partitions as usual. The reserve covers
+//! that, so no requests are refused for lack of memory. After all three replicas were stopped, it
+//! may lead three times as many. That must fit into memory, but may cause refusals.
 
 use barnabas_os::memory;
 use barnabas_replica::partition::Partition;
 
-/// Smaller changes are not worth a write to memory that all threads share.
+/// The reserve is updated only when the state has changed by this much, because the counter is
+/// shared by all threads.
 const STEP_BYTES: usize = 16 << 10;
 
-/// The part of one state machine in that room, until it is dropped.
+/// The share of one state machine in the reserve. Dropping it releases that share.
 #[derive(Default)]
 pub(super) struct FailoverRoom {
     state_bytes: usize,
@@ -26,6 +30,9 @@ impl FailoverRoom {
             return;
         }
         let role = partition.leader_and_isr();
+        // The reserve is counted in halves of this state's size: nothing without other replicas,
+        // once the size with two replicas, and one and a half times with more. A partition that is
+        // led in place of another broker subtracts its size.
         let halves = match role.replicas[..] {
             [] | [_] => 0,
             [preferred, ..] if preferred != role.leader => -2,

@@ -256,10 +256,14 @@ fn group_settings(
     })
 }
 
-/// An assignment can be far larger than any request, and may be computed long after the one that has
-/// caused it. So a node that is short of memory refuses the largest ones first.
+/// Whether the node has enough memory to apply these records.
+///
+/// Limiting the size of requests is not enough here: an assignment can be far larger than the
+/// request that caused it, and may be computed much later. When memory is scarce, the allowed size
+/// shrinks, so the largest changes are refused first.
 fn has_memory_for(records: &[GroupRecord], node_bytes: usize) -> bool {
-    /// An assignment takes several times its encoding, and must leave room for smaller ones.
+    /// The records may use only this fraction of the available memory. In memory they take several
+    /// times their encoded size, and smaller changes must still fit afterwards.
     const FACTOR: usize = 64;
     memory::expect_growth(512 << 10);
     if !memory::is_scarce(memory::used(), node_bytes) {

@@ -125,7 +125,8 @@ impl<R: StoredRecord> PartitionJournal<R> {
         records: &[JournalEntry<R>],
         is_divisible: bool,
     ) -> Result<(Bytes, usize), NotAppended> {
-        // The log refuses a batch that is too large after compression.
+        // Records that must stay together are never split here. They may still fit once they are
+        // compressed, and otherwise the log refuses them.
         let size_max = if is_divisible {
             batch_bytes_max(&self.partition)
         } else {
@@ -152,6 +153,9 @@ impl<R: StoredRecord> PartitionJournal<R> {
                 error!(%partition, ?rejection, "the log rejected records of a coordinator");
                 NotAppended::Refused(ErrorCode::UnknownServerError)
             }
+
+            // Only the end of this leader epoch discards the state machine. After any other failure
+            // its state is still valid, because records are replayed only once they are appended.
             LeaderAppendError::Unavailable(_)
                 if self.partition.check_leader(self.epoch.0).is_err() =>
             {
@@ -303,7 +307,9 @@ pub fn marker_batch(
     let mut record_ms = clock::wall_ms();
     if let Some(base_ms) = timestamp {
         batch = batch.base_timestamp(base_ms);
-        // Retention and the expiry of producers go by the time of the record.
+        // The base timestamp identifies the marker (see `lost_state`), and comes from the
+        // coordinator's clock. Retention and the expiry of producers use the timestamp of the
+        // record, so that keeps this broker's time if the two differ too much.
         if base_ms.abs_diff(record_ms) <= CLOCK_DIFFERENCE_MAX_MS {
             record_ms = base_ms;
         }

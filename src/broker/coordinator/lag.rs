@@ -36,7 +36,7 @@ pub struct LagLookup {
 /// The offsets for which each partition's leader is asked.
 type Questions = BTreeMap<TopicPartition, Vec<i64>>;
 
-/// The same for the partitions that this broker leads.
+/// The partitions that this broker leads, each with the offsets to look up.
 type LocalQuestions = Vec<(Arc<Partition>, Vec<i64>)>;
 
 impl LagLookup {
@@ -101,8 +101,9 @@ impl LagLookup {
         remote.chain(local).collect()
     }
 
-    /// For offsets of partitions, the timestamps of the next records as far as they are found in time;
-    /// `None` where there is no record. A leader that runs Apache Kafka returns no timestamps.
+    /// For each partition and offset, the timestamp of the first record at or after that offset, or
+    /// `None` if there is no such record. Lookups that take too long are missing from the result,
+    /// and so are those at a leader that runs Apache Kafka.
     pub async fn next_timestamps(
         &self,
         wanted: Vec<(TopicPartition, i64)>,
@@ -217,7 +218,8 @@ async fn within_timeout<T>(work: impl Future<Output = T>) -> Option<T> {
     }
 }
 
-/// Asks as a consumer, for which the latest offsets are the high watermarks.
+/// Builds a request with the replica id of a consumer, so that the latest offset is the high
+/// watermark.
 fn list_offsets_request(questions: &Questions, timestamp: i64) -> ListOffsetsRequest {
     let mut request = ListOffsetsRequest::default().with_replica_id(BrokerId(-1));
     for (name, offsets) in questions {

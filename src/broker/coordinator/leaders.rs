@@ -28,14 +28,15 @@ pub type ImageSource = Arc<dyn Fn() -> Arc<MetadataImage> + Send + Sync>;
 
 /// The interval at which a waiting request checks whether its receiver was fenced.
 const FENCING_CHECK_INTERVAL: Duration = Duration::from_millis(500);
-/// A change of leader explains refusals for less than this time.
+/// A broker that still refuses requests after this time is probably not just catching up with a
+/// change of the leader.
 const RECONNECT_AFTER_REFUSALS: Duration = Duration::from_secs(1);
 
 pub struct LeaderConnections {
     pub(super) pool: ConnectionPool,
     pub(super) image: ImageSource,
     pub(super) timeout: Duration,
-    /// The first time at which each broker has denied to lead, on its present connections.
+    /// When each broker first responded, on its present connections, that it is not the leader.
     first_refusals: Mutex<BTreeMap<NodeId, Instant>>,
     pub(super) denial: NodeDenialLog,
 }
@@ -58,14 +59,17 @@ impl LeaderConnections {
         response.inspect_err(log).ok()
     }
 
-    /// The same with the cause of a failure; `None` if the broker is fenced or lacks the listener.
+    /// Like [`Self::call`], but returns the cause of a failure; `None` if the broker is fenced or
+    /// lacks the listener.
     pub async fn try_call<R: Callable>(
         &self,
         leader: NodeId,
         request: &R,
     ) -> Option<Result<R::Response, ClientError>> {
         let address = self.address(leader)?;
-        // After a power loss, the next process can be in service before a check sees the fence.
+        // A broker that loses power does not close its connections, so the request would wait for
+        // its whole timeout. It is given up when the broker is fenced. The broker epoch is compared
+        // too, because the next process may already be unfenced at the next check.
         let epoch = || {
             (self.image)()
                 .brokers
@@ -111,8 +115,9 @@ impl LeaderConnections {
         Some(ErrorCode::check(result.error_code).map(|()| result.base_offset))
     }
 
-    /// Records that a broker has denied to lead a partition. If that happens again later, its
-    /// connections are closed: they may lead to another broker, which had its address for a moment.
+    /// Records that a broker has responded that it is not the leader. If that happens again after
+    /// [`RECONNECT_AFTER_REFUSALS`], its connections are closed: they may have been opened while
+    /// another broker had its address.
     pub fn record_refusal(&self, leader: NodeId) {
         let now = clock::now();
         let mut first_refusals = self.first_refusals.lock();

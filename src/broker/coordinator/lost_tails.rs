@@ -5,8 +5,9 @@
 //! of the records that have survived. For a later commit, this file finds that end, and
 //! `group/lost_offsets.rs` decides whether the commit is lowered too.
 //!
-//! An election proves no loss. So nothing is refused here, and if no leader responds, an offset stays
-//! as it is, as it would in Kafka. It then gets a leader epoch with which its consumer can find the loss.
+//! An unclean election does not prove that records were lost. So nothing is refused here, and if no
+//! leader responds, an offset is returned unchanged, as it would be in Kafka. It is then given a
+//! leader epoch with which the consumer can detect a truncation itself.
 
 use std::sync::Arc;
 
@@ -92,8 +93,10 @@ impl LostTails {
         let surviving_ends = self.ends.find(epochs).await;
         for offset in doubtful {
             let Some(&end) = surviving_ends.get(&offset.before_election) else {
-                // Before it reads, a client asks the leader where the epoch of its offset ends. If
-                // nothing is lost, that is at or beyond the offset.
+                // The surviving end is unknown. A client that gets a leader epoch with its offset
+                // asks the leader where that epoch ends before it reads, and so finds a loss
+                // itself. If nothing was lost, that end is at or beyond the offset, and nothing
+                // changes.
                 if offset.fetched.leader_epoch < 0 {
                     offset.fetched.leader_epoch = offset.before_election.epoch.0;
                 }
@@ -117,7 +120,8 @@ impl LostTails {
         }
     }
 
-    /// Whether a commit must pass [`Self::find_losses`] first.
+    /// Whether a commit must go through [`Self::find_losses`] first, because one of its partitions
+    /// has had an unclean election after the leader epoch that the commit names.
     pub fn is_doubtful(image: &MetadataImage, commit: &CommitOffsets) -> bool {
         commit.topics.iter().any(|topic| {
             topic.partitions.iter().any(|commit| {
@@ -128,7 +132,9 @@ impl LostTails {
         })
     }
 
-    /// Adds to each offset of a commit the loss that it may lie beyond.
+    /// Sets `loss` on each partition of a commit whose group may not have noticed an unclean
+    /// election. The state machine cannot ask other brokers, so this is done before it gets the
+    /// request.
     pub async fn find_losses(
         &self,
         groups: &GroupCoordinator,
@@ -172,15 +178,17 @@ impl LostTails {
     }
 }
 
-/// The first election that neither a commit nor the offset that it replaces is known to follow.
+/// The first unclean election that the group may not have noticed: neither this commit nor the
+/// stored offset is known to be from after it.
 fn unnoticed_election(
     partition: &Partition,
     commit: &CommittedPartition,
     stored: &FetchedOffset,
 ) -> Option<UncleanElection> {
     let first = if stored.offset < 0 {
-        // Nothing shows that this group is older than the election. Its first commit is judged only
-        // until the next change of the leader, or it could be lowered to a crash of long ago.
+        // The group has no stored offset, so nothing shows that it existed before the election. Its
+        // first commit is checked only until the next change of the leader. Otherwise a new group
+        // could be set back to the offset of a crash long ago.
         let last = *partition.unclean_elections.last()?;
         (last.leader_epoch == partition.leader_epoch).then_some(last)?
     } else {

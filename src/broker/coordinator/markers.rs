@@ -59,6 +59,10 @@ impl MarkerWriter {
             mut marker,
             mut partitions,
         } = work;
+
+        // Sending the marker of an inherited transaction again is normally harmless, because its
+        // producer cannot begin the next one before the completion is committed. Only if that
+        // record was lost must the partitions check for an earlier copy.
         if marker.may_be_repeated {
             let loss = lost_state::last_loss_of(&(self.leaders.image)(), &transactional_id);
             marker.may_be_repeated = loss.is_some();
@@ -72,6 +76,8 @@ impl MarkerWriter {
             };
             if partitions.is_empty() {
                 let written = Event::MarkersWritten(MarkersWritten(transactional_id.clone()));
+                // If the log refuses the record of the completion, the next iteration sends the
+                // event again.
                 if !matches!(machine.send(written).await, Err(SendError::Refused(_))) {
                     return;
                 }
@@ -170,7 +176,9 @@ impl MarkerWriter {
         }
         self.append(&partition, marker, TransactionVerification::NotRequired)
             .await?;
-        // Only this marker separates the aborted records from the next transaction.
+        // With transaction version 1, the next transaction has the same epoch. If a power loss took
+        // this marker, the next commit marker would commit the aborted records too, so it is
+        // synced.
         if !marker.commit && !Box::pin(partition.flush()).await {
             return Err(ErrorCode::KafkaStorageError);
         }
@@ -192,6 +200,8 @@ impl MarkerWriter {
         };
         let committed = marker.commit;
         let coordinator_epoch = marker.coordinator_epoch;
+        // The group coordinator appends the marker itself, because it must also commit or discard
+        // the pending offsets in memory.
         if &*name.topic == GROUP_METADATA_TOPIC {
             let end = EndOffsetTransaction {
                 producer,

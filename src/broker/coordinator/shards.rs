@@ -120,7 +120,8 @@ impl<M: Hosted> Shard<M> {
         let response = tokio::select! {
             biased;
             response = handle.send(request.into_event()) => response,
-            // Most responses are ready at once, and need no memory for this wait.
+            // The future is boxed inside an async block, so it is allocated only if the response is
+            // not ready at the first poll, which most are.
             code = async { Box::pin(self.wait_for_failure(commit_timeout)).await } => return Err(code),
         };
         let response = response.map_err(|error| match error {
@@ -130,8 +131,9 @@ impl<M: Hosted> Shard<M> {
         A::extract_response(response).ok_or(ErrorCode::UnknownServerError)
     }
 
-    /// Waits until the coordinator has moved, or followers have not fetched a record in time. A
-    /// request such as JoinGroup may wait much longer for other reasons.
+    /// Completes when a request can no longer succeed: the coordinator has moved, or the followers
+    /// have not replicated a record within the timeout. The request itself has no timeout, because
+    /// one such as JoinGroup may wait much longer for other reasons.
     async fn wait_for_failure(&self, commit_timeout: Duration) -> ErrorCode {
         let partition = &self.partition;
         loop {
@@ -155,8 +157,9 @@ impl<M: Hosted> Shard<M> {
             Err(_) => Err(ErrorCode::CoordinatorLoadInProgress),
             Ok(Err(_)) => Err(ErrorCode::NotCoordinator),
             Ok(Ok(machine)) => match &*machine {
-                // The request may be older than the changes that were applied before it. The client
-                // must retry.
+                // This request has waited while a later change, such as the deletion of a topic,
+                // was applied first. It was checked against the older metadata, and could bring
+                // back an offset of that topic. So the client must retry.
                 ShardState::Running {
                     has_changed: true, ..
                 } if had_to_wait => Err(ErrorCode::CoordinatorLoadInProgress),
@@ -316,7 +319,8 @@ impl<M: Hosted> Shards<M> {
 
     async fn change_shard(&self, of: (TopicId, i32), change: &M::Event) {
         loop {
-            // The lock prevents another state machine from replacing this one meanwhile.
+            // The map stays locked while the change is deferred, so the shard cannot be replaced in
+            // between and miss it.
             let machine =
                 self.shards.lock().get(&of).and_then(|it| {
                     Some((it.running_machine_or_defer(change)?, it.partition.dir()))
@@ -328,7 +332,8 @@ impl<M: Hosted> Shards<M> {
             let changed = tokio::select! {
                 biased;
                 changed = handle.send(change.clone()) => changed,
-                // The change stays in the queue, and later metadata must not wait for it.
+                // The disk hangs. The change stays in the queue of the state machine, and the
+                // application of later metadata must not wait for it.
                 () = dir.watch.wait_until(DiskWatch::is_hanging) => return,
             };
             if !matches!(changed, Err(SendError::Stopped)) {
@@ -351,6 +356,8 @@ impl<M: Hosted> Shards<M> {
         {
             return Ok(shard.clone());
         }
+        // Changes that the previous state machine never applied, because it had stopped or could
+        // not be loaded, are passed on to the new one.
         let missed = known.map(|it| it.missed_changes.clone());
         let missed = missed.unwrap_or_default();
         let shard = self.start_shard(partition, role.leader_epoch, missed);
@@ -358,8 +365,9 @@ impl<M: Hosted> Shards<M> {
         Ok(shard)
     }
 
-    // Other crates then call the optimized copy of this crate. A copy of their own would bring
-    // its own driver, which runs every later request of the partition.
+    // This generic function must not be inlined into other crates. They would compile their own
+    // copy of the driver, possibly with less optimization, and that copy would run every later
+    // request of the partition.
     #[inline(never)]
     fn start_shard(
         &self,
@@ -388,7 +396,7 @@ impl<M: Hosted> Shards<M> {
                 }
             });
         } else {
-            // The changes concern records, and this partition has none.
+            // A partition without records has no state that the deferred changes could apply to.
             missed_changes.lock().clear();
             sender.send_replace(ShardState::Running {
                 handle: start_machine(&self.tasks, machine, journal, context),
@@ -492,6 +500,8 @@ async fn publish<M: Hosted>(
 ) {
     let mut has_changed = false;
     loop {
+        // The state machine is published while the empty list is locked. A concurrent change is
+        // therefore either in the list, or finds the running state machine.
         let changes = {
             let mut missed = missed.lock();
             if missed.is_empty() {

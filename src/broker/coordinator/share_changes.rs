@@ -33,7 +33,8 @@ pub(super) async fn send(
     };
     let results = tokio::select! {
         biased;
-        // A further attempt could undo a change of the next coordinator.
+        // The group has moved to another coordinator. Stop retrying, because a late request could
+        // undo a change that the new coordinator has made.
         () = has_moved => return,
         results = execute(change, &persister) => results,
     };
@@ -58,7 +59,8 @@ async fn execute(change: StateChange, persister: &Arc<Persister>) -> Vec<Result<
         StateChange::Delete(keys) if keys.is_empty() => Vec::new(),
         StateChange::Delete(keys) => {
             let results = persister.delete(keys).await.into_iter();
-            // The states of a deleted topic go with it.
+            // The share coordinator removes the states of a deleted topic by itself, so this error
+            // counts as success.
             let is_gone = |it: &Refusal| it.code == ErrorCode::UnknownTopicOrPartition;
             let forgive = |refusal| {
                 if is_gone(&refusal) {
@@ -80,7 +82,8 @@ async fn restore(keys: Vec<SharePartitionKey>, persister: &Persister) -> Vec<Res
     for (key, summary) in keys.into_iter().zip(summaries) {
         if summary == Ok(StateSummary::UNKNOWN) {
             places.push(results.len());
-            // The summary may be outdated. The state of any later epoch fences this request.
+            // The state may have been created since the summary was read. The lowest state epoch
+            // ensures that this request cannot replace it.
             lost.push(InitializeState {
                 key,
                 state_epoch: 1,

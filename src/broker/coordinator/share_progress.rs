@@ -72,7 +72,8 @@ pub async fn read(
     all.collect()
 }
 
-/// Asks the leaders for their high watermarks, which are thus not older than the start offsets.
+/// Computes the lags from the high watermarks of the leaders. Those are read after the start
+/// offsets, so they are not older than these.
 pub async fn add_lags(all: &mut [Progress], lookup: &LagLookup) {
     let started = all.iter().filter(|it| it.start_offset().is_some());
     let partitions: BTreeSet<_> = started.map(|it| it.partition.clone()).collect();

@@ -17,7 +17,8 @@ pub fn serves_share_groups(image: &MetadataImage, config: &BrokerConfig) -> bool
     config.group_share_enable || image.features.feature_level(SHARE_VERSION) > 0
 }
 
-/// Whether all brokers know the state of a record that is on its way to a dead-letter topic.
+/// Whether `share.version` allows dead-letter topics. They need a delivery state that brokers of a
+/// lower level do not support.
 pub(crate) fn serves_dead_letters(image: &MetadataImage) -> bool {
     image.features.feature_level(SHARE_VERSION) >= DEAD_LETTERS_LEVEL
 }
@@ -99,10 +100,11 @@ impl OffsetReset {
     }
 }
 
-/// The state of each partition is stored under the id of its group, so a long id must not multiply.
+/// Refuses a long group id for many partitions. The id is part of the key of every partition's
+/// state, so one request could otherwise store thousands of copies of it.
 pub fn check_id_length(id: &str, partitions: usize) -> Result<(), Refusal> {
     const USUAL_ID_BYTES_MAX: usize = 255;
-    /// What the copies of a longer id may have together: one batch of the default size.
+    /// The limit for all copies of a longer id together: one batch of the default size.
     const STORED_ID_BYTES_MAX: usize = 1 << 20;
     if id.len() <= USUAL_ID_BYTES_MAX || id.len() * partitions <= STORED_ID_BYTES_MAX {
         return Ok(());

@@ -50,14 +50,16 @@ const MARKER_POLL_INTERVAL: Duration = Duration::from_millis(1);
 
 pub struct TxnCoordinator {
     shards: Shards<TxnMachine>,
-    /// Markers have other connections, because these requests may wait for them.
+    /// The connections for AddPartitionsToTxn. Markers use their own, because these requests may
+    /// wait for markers, and could otherwise occupy all connections that the markers need.
     coordinators: LeaderConnections,
     retry_backoff: Duration,
     completion_wait: Duration,
     waiting_broker_requests: Semaphore,
     pub last_decisions: LastDecisions,
     pub(crate) partial_aborts: PartialAborts,
-    /// On a broker with a backup, each commit shares this lock until it is decided.
+    /// Lets the backup pause commits. On a broker with a backup, each EndTxn that commits holds a
+    /// read lock until its decision is stored, and [`Self::pause_commits`] takes the write lock.
     pub commits: RwLock<()>,
 }
 
@@ -164,6 +166,9 @@ impl TxnCoordinator {
 
     /// Holds new commits back, and waits until the earlier ones have all their markers.
     pub async fn pause_commits(&self) -> RwLockWriteGuard<'_, ()> {
+        // Once this lock is held, every earlier commit is decided, and no other can be. A decided
+        // commit stays in the state PrepareCommit until all its markers are replicated, so it is
+        // enough to wait until no transaction has that state.
         let guard = self.commits.write().await;
         let image = (self.shards.image)();
         let Some(topic) = image.topics.topic_by_name(TRANSACTION_STATE_TOPIC) else {
@@ -217,8 +222,8 @@ impl TxnCoordinator {
         self.add_partitions_or_wait(request, || Some(())).await
     }
 
-    /// The same for a request of another broker, which waits only while few others do. Its sender
-    /// repeats it otherwise.
+    /// Like [`Self::add_partitions`], for a request of another broker. It waits for markers only
+    /// while few other such requests do; otherwise it fails at once, and its sender retries.
     pub async fn add_partitions_for_broker(&self, request: &AddPartitions) -> Vec<ErrorCode> {
         let permit = || self.waiting_broker_requests.try_acquire().ok();
         self.add_partitions_or_wait(request, permit).await
@@ -240,8 +245,8 @@ impl TxnCoordinator {
         result.unwrap_or_else(|code| vec![code; request.partitions.len()])
     }
 
-    /// The same at whichever broker coordinates the transactional id (AddPartitionsToTxnManager).
-    /// The partitions of a topic must be adjacent.
+    /// Adds or verifies partitions at whichever broker coordinates the transactional id
+    /// (AddPartitionsToTxnManager). The partitions of a topic must be adjacent.
     pub async fn add_partitions_anywhere(&self, request: &AddPartitions) -> Vec<ErrorCode> {
         let leader = shards::leader_of(
             &(self.shards.image)(),
@@ -254,7 +259,9 @@ impl TxnCoordinator {
         if leader == self.shards.node {
             return self.add_partitions(request).await;
         }
-        // A coordinator does not wait for markers if it is busy, or one of Apache Kafka.
+        // A busy coordinator, or one of Apache Kafka, fails the request while the previous
+        // transaction still lacks markers. So it is retried here for the time that a local request
+        // would wait.
         let deadline = clock::now() + self.completion_wait;
         loop {
             let codes = Box::pin(self.add_partitions_at(leader, request)).await;

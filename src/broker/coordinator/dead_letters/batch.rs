@@ -1,5 +1,7 @@
-//! Builds a batch of dead letters: one record for each offset, with Kafka's headers, and with the key
-//! and the value of the original if these are wanted and can be read. A transaction marker gets none.
+//! Builds a batch of *dead letters*: the records that a share group writes to its dead-letter topic
+//! for the offsets that it has given up on. Each has Kafka's headers, and also the key and value of
+//! the original record if the group wants them and they can be read. No letter is written for the
+//! offset of a transaction marker.
 
 use std::iter::Peekable;
 use std::sync::Arc;
@@ -33,11 +35,11 @@ pub enum Cause {
 pub(super) struct Letters {
     pub(super) source: TopicPartition,
     pub(super) group: Arc<str>,
-    /// Ascending.
+    /// The offsets that get a letter, in ascending order.
     pub(super) ranges: Arc<[DeadRange]>,
     /// Whether the letters contain keys and values.
     pub(super) has_copies: bool,
-    /// Lower offsets are written.
+    /// The letters for all lower offsets have been written.
     pub(super) next_offset: i64,
 }
 
@@ -50,7 +52,7 @@ pub(super) struct BatchRules {
     pub(super) is_compacted: bool,
 }
 
-/// A batch with the first of the letters. It is empty if their offsets are those of markers.
+/// A batch with the next letters. It is empty if all their offsets belong to transaction markers.
 #[derive(Debug)]
 pub(super) struct LetterBatch {
     pub(super) bytes: Bytes,
@@ -59,7 +61,7 @@ pub(super) struct LetterBatch {
     pub(super) next_offset: i64,
 }
 
-/// Batches from the log that begin at or before the first of the letters.
+/// Batches from the source partition, beginning at or before the offset of the next letter.
 #[derive(Clone, Copy)]
 pub(super) struct Originals<'a> {
     pub(super) batches: &'a [u8],
@@ -80,8 +82,9 @@ impl Letters {
         })
     }
 
-    /// Builds a batch for at least one offset, which ends where the originals end. It exceeds its limit
-    /// only if a letter does so without a key and a value.
+    /// Builds the next batch, which covers at least one offset and ends at the latest where
+    /// `originals` end. It exceeds the size limit only if a single letter does so even without a
+    /// key and a value.
     pub(super) fn first_batch(
         &self,
         originals: Originals<'_>,
@@ -101,7 +104,8 @@ impl Letters {
         if originals.batches.is_empty() && !self.has_copies {
             builder.add_bare_letters(i64::MAX);
         } else if builder.next_offset == self.next_offset {
-            // The original of the next letter may be readable.
+            // The original of this letter cannot be read. Write only this one without a key and
+            // value, because the original of the next one may be readable.
             builder.add([None, None]);
         }
         let bytes = builder.batch.build();
@@ -144,7 +148,7 @@ struct Builder<'a, I: Iterator> {
 
 type Content<'a> = [Option<&'a [u8]>; 2];
 
-// The methods return `None` once the batch is full or has all letters.
+// These methods return `None` once the batch is full or has all letters, so that `?` ends the work.
 impl<'a, I: Iterator<Item = (i64, &'a DeadRange)>> Builder<'a, I> {
     fn copy(&mut self, originals: Originals<'_>) -> Option<()> {
         let limit = originals.inflated_bytes_max;
@@ -236,7 +240,8 @@ impl<'a, I: Iterator<Item = (i64, &'a DeadRange)>> Builder<'a, I> {
             ("__dlq.errors.message", message),
         ]
         .map(|(name, value)| (name.as_bytes(), Some(value.as_bytes())));
-        // A compacted topic refuses a record without a key, and takes one without a value for a deletion.
+        // A compacted topic refuses a record without a key, and treats one without a value as a
+        // tombstone. There such letters get a unique key and an empty value instead.
         let own_key = self
             .rules
             .is_compacted
@@ -249,7 +254,8 @@ impl<'a, I: Iterator<Item = (i64, &'a DeadRange)>> Builder<'a, I> {
         if self.count > 0 {
             append(&mut self.batch, content);
         } else {
-            // Only the first letter can be too large. It then loses its value, and at last its key.
+            // A later letter that does not fit starts the next batch, so only the first one can be
+            // too large. It is then tried without its value, and finally without its key too.
             for content in [content, [content[0], None], [None, None]] {
                 self.batch = BatchBuilder::new(0);
                 append(&mut self.batch, content);

@@ -36,7 +36,7 @@ const LOGGER: &str = "barnabas::coordinator::dead_letters::writer";
 /// The time for the creation of a topic, and for the followers of a batch.
 const TIMEOUT_MS: u16 = 5000;
 const TIMEOUT: Duration = Duration::from_millis(TIMEOUT_MS as u64);
-/// The first interval at which a new topic is looked for.
+/// The first delay between two checks whether a created topic has reached this broker.
 const POLL_DELAY: Duration = Duration::from_millis(2);
 /// The most batches that are in memory at once.
 const BATCHES_MAX: usize = 32;
@@ -53,11 +53,11 @@ pub struct DeadLetterWriter {
     batches: Semaphore,
     reads: Semaphore,
     failure_log: NodeDenialLog,
-    /// The written records, the calls, and the failed calls.
+    /// The numbers of written records, of attempts, and of failed attempts.
     counts: [AtomicU64; 3],
 }
 
-/// Some letters are not written.
+/// The error of an attempt that has not written all letters.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct NotWritten {
     /// The letters for lower offsets are written.
@@ -202,7 +202,8 @@ impl DeadLetterWriter {
                 self.produce(&target, batch.bytes).await
             };
             match written {
-                // The leader may have a lower limit, or a codec that enlarges the batch.
+                // The batch was within the limit that this broker computed, but the leader may have
+                // a lower one, or a codec that enlarges the batch. Retry with a quarter less.
                 Err(Failure::TooLarge) if size <= rules.bytes_max => {
                     rules.bytes_max = size - size / 4
                 }
@@ -304,7 +305,8 @@ impl DeadLetterWriter {
         Ok(())
     }
 
-    /// Letters without copies need the originals too, which show the offsets of markers.
+    /// Reads the original records and builds the next batch. They are read even if keys and values
+    /// are not copied, to find out which offsets belong to transaction markers.
     async fn next_batch(
         &self,
         source: TopicId,
@@ -385,5 +387,6 @@ impl DeadLetterWriter {
     }
 }
 
-/// A few letters need no large read. The first batch is read whatever its size.
+/// How much of the source log is read for each remaining letter, so that a few letters cause no
+/// large read. The first batch is always read whole.
 const READ_BYTES_PER_LETTER: usize = 16 << 10;

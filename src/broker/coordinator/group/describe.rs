@@ -16,7 +16,8 @@ impl GroupMachine {
             filter.is_empty() || filter.contains(&value.to_ascii_lowercase())
         };
         let listed = self.groups.iter().filter(|(_, group)| {
-            // Kafka knows this state only by a name that its own admin client does not send.
+            // Apache Kafka matches this state only by the name `not_ready`, although its own admin
+            // client sends `NotReady`. Both are accepted here.
             let is_not_ready = || group.state() == "NotReady" && passes(&req.states, "not_ready");
             (passes(&req.states, group.state()) || is_not_ready())
                 && passes(&req.types, group.kind())
@@ -97,6 +98,8 @@ impl GroupMachine {
         if !group.is_empty() {
             return Err(ErrorCode::NonEmptyGroup);
         }
+        // The states of a share group must be deleted at the share coordinator first. This code
+        // makes the caller send `DeleteShareGroup` instead.
         if matches!(group, Group::Share(_)) {
             return Err(ErrorCode::OperationNotAttempted);
         }

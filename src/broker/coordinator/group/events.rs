@@ -76,6 +76,9 @@ impl Machine for GroupMachine {
         } else {
             self.expire(&mut ctx, deadline);
         }
+
+        // The timers were removed when they expired. If the log refuses the records, they are set
+        // again, or a member whose session has expired would stay in its group for ever.
         self.after_append(&mut ctx, move |machine, ctx, appended| {
             if appended.is_err() {
                 let again = ctx.now.instant + TIMER_RETRY_DELAY;
@@ -134,7 +137,8 @@ impl GroupMachine {
         } else if self.streams(&group).is_some() {
             self.expire(ctx, Deadline::StreamsSession(group, member));
         } else {
-            // The timeout would spare a classic member that waits for a response.
+            // An expired session does not remove a classic member that is waiting for a response,
+            // so the member is made to leave instead.
             let reason = Some("a test has ended the session".into());
             let members = vec![LeavingMember {
                 member,
@@ -173,8 +177,9 @@ impl GroupMachine {
                 return None;
             }
             Event::Heartbeat(req) => {
-                // The response depends on no record. A member keeps its session even while commits
-                // wait for other replicas.
+                // The response depends on no record, so it does not wait for earlier records to be
+                // replicated. A member thus keeps its session while offset commits wait for a slow
+                // follower.
                 let answer = Answer::Heartbeat(self.heartbeat(ctx, &req));
                 ctx.outcome.immediate_responses.push((request_id, answer));
                 return None;
@@ -201,13 +206,14 @@ impl GroupMachine {
             Event::ListGroups(req) => Answer::ListGroups(self.list(&req)),
             Event::HasGroup(req) => Answer::HasGroup(self.groups.contains_key(&req.0)),
             Event::SummarizeGroups(_) => {
-                // Metrics are needed most while commits wait for other replicas.
+                // This response does not wait for replication either, because metrics are needed
+                // most when followers are slow.
                 let answer = Answer::SummarizeGroups(self.summarize());
                 ctx.outcome.immediate_responses.push((request_id, answer));
                 return None;
             }
             Event::ListRebalances(req) => {
-                // The history depends on no record.
+                // The history is only in memory, so the response need not wait for replication.
                 let answer = Answer::ListRebalances(self.history.list(&req.group, ctx.now.instant));
                 ctx.outcome.immediate_responses.push((request_id, answer));
                 return None;

@@ -1,4 +1,5 @@
-//! Decides which commits lie in records that an unclean election has lost.
+//! Decides whether an offset commit refers to records that were lost in an unclean election.
+//! `docs/internals/crashes.md` has an example.
 //!
 //! New records get the offsets of lost ones. A commit beyond the surviving records is therefore either a
 //! position in the new records, which is valid, or one in the lost records, from which the group would
@@ -10,8 +11,9 @@
 //! | names a leader epoch from before the election | the first and its repetitions, since some clients never update the epoch |
 //! | names no epoch, and comes from a member that is known to be ahead | in a classic group, all until it has rebalanced; otherwise the first and its repetitions |
 //!
-//! A member is known to be ahead if its group has committed lost records, and it has not fetched its
-//! offset since. A client without a membership never is, because its commit looks like an operator's reset.
+//! A member is known to be *ahead* if its group's stored offset is beyond the surviving records,
+//! and the member has not fetched that offset since the election. A client without a membership
+//! never counts as ahead, because its commit looks like a reset by an operator.
 //!
 //! Such a commit is stored as one from before the election, so `lost_tails` lowers it whenever it is
 //! fetched. If the judgment is wrong, the next commit replaces it, and at worst records are read twice.
@@ -80,7 +82,9 @@ impl GroupMachine {
                     continue;
                 };
                 if (0..=loss.surviving_end).contains(&commit.offset) {
-                    // Nothing is to be lowered, but the next commit may still be one of lost records.
+                    // This offset is within the surviving records, and needs no lowering. But it
+                    // does not show that the client has noticed the loss either. So it is stored as
+                    // one from before the election, and the next commit is checked too.
                     commit.current_leader_epoch = loss.election.previous_epoch();
                     continue;
                 }
@@ -102,7 +106,9 @@ impl GroupMachine {
                     );
                 }
                 since_loss.has_lowered_commit = true;
-                // A client that tracks leader epochs finds the loss itself.
+                // A rebalance makes the members fetch their offsets, and so move back to the first
+                // new record. A client that tracks leader epochs detects the truncation without
+                // that.
                 needs_rebalance |= committer == Committer::ClassicMember
                     && epoch.is_none()
                     && !since_loss.is_fetched;
@@ -111,7 +117,8 @@ impl GroupMachine {
                     // without it, and process the records twice. So it has to abort.
                     refusal = Some(ErrorCode::IllegalGeneration);
                 } else if commit.offset < 0 {
-                    // This would erase the position of the group.
+                    // A negative offset cannot be lowered, and would erase the position of the
+                    // group.
                     refusal = Some(ErrorCode::RebalanceInProgress);
                 }
                 commit.current_leader_epoch = loss.election.previous_epoch();
@@ -134,7 +141,8 @@ impl GroupMachine {
         Ok(lowered)
     }
 
-    /// Notes at the stored offsets that these commits of a request were lowered.
+    /// Records in the stored offsets that these commits were lowered or refused, which changes how
+    /// the next commit is judged.
     pub(super) fn remember(&mut self, req: &CommitOffsets, lowered: Vec<LoweredCommit>) {
         let offsets = &mut self.offsets;
         for commit in lowered {
@@ -151,10 +159,12 @@ impl GroupMachine {
         }
     }
 
-    /// Notes that a member has fetched its offsets. In a classic group only a new generation shows that,
-    /// because a fetch does not name its sender.
+    /// Records that a member has fetched its offsets, and so continues at the lowered ones. Fetches
+    /// of a classic group do not count, because they do not name their sender; see
+    /// [`Self::mark_all_fetched`].
     pub(super) fn mark_fetched(&mut self, req: &FetchOffsets, fetched: &[FetchedTopic]) {
-        // Consumers name their partitions, unlike most monitors.
+        // A fetch of all topics probably comes from a monitoring tool, since consumers name their
+        // partitions.
         if req.topics.is_none() || matches!(self.groups.get(&req.group), Some(Group::Classic(_))) {
             return;
         }
@@ -169,7 +179,8 @@ impl GroupMachine {
         }
     }
 
-    /// Notes that a classic group begins a generation, whose members fetch their offsets.
+    /// Records that a classic group begins a new generation, in which all members fetch their
+    /// offsets.
     pub(super) fn mark_all_fetched(&mut self, group: &str) {
         let image = (self.settings.view)().image;
         for (name, offsets) in self.offsets.committed.get_mut(group).into_iter().flatten() {
@@ -214,7 +225,7 @@ fn judge(
     }
     let is_first_or_repeated =
         stored.is_none_or(|it| !it.since_loss.has_lowered_commit || it.offset == offset);
-    // A commit with the epoch of the election or a later one is not judged at all.
+    // The epoch is from before the election, because commits with a later one never get here.
     if offset >= 0 && epoch.is_some() {
         return if is_first_or_repeated {
             Verdict::Lost
@@ -244,8 +255,9 @@ fn judge(
     }
 }
 
-/// The leader epoch of a commit, unless it may be a field that the client has never set. Such a field is
-/// 0 in Go: kafka-go sends it without a membership, and Sarama in every transaction.
+/// The leader epoch of a commit, or `None` if the client may not have set it. Some Go clients send
+/// 0 instead of -1 for an unset epoch: kafka-go in commits without a membership, and Sarama in
+/// every transaction.
 fn stated_epoch(
     commit: &CommittedPartition,
     committer: Committer,

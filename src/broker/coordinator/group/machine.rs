@@ -57,13 +57,14 @@ pub struct GroupMachine {
     pub(super) timers: Timers<Deadline>,
     /// How far each consumer group has checked the cluster metadata.
     pub(super) refresh_states: FastMap<Arc<str>, RefreshState>,
-    /// The rebalances that are logged as begun.
+    /// The running rebalances whose start has been logged, by group id.
     pub(super) rebalances: BTreeMap<Arc<str>, Rebalance>,
     pub(super) history: History,
     pub(super) settings: Arc<Settings>,
     /// Whether the log is still being loaded. Its records then replace the groups in memory.
     pub(super) is_loading: bool,
-    /// The deleted topics whose offsets are not removed, because the log refused that.
+    /// Deleted topics whose offsets still exist, because the log has refused the tombstones. A
+    /// timer retries the removal.
     pub(super) unremoved_topics: Vec<(Arc<str>, TopicId)>,
 }
 

@@ -82,6 +82,7 @@ impl GroupMachine {
         Ok(committed)
     }
 
+    /// Raises every committed offset that is below the one that the request has for its partition.
     pub(super) fn raise_offsets(&self, ctx: &mut EventContext, req: &RaiseOffsets) {
         ctx.outcome.is_divisible = true;
         let image = (self.settings.view)().image;
@@ -139,8 +140,9 @@ impl GroupMachine {
         }
     }
 
-    /// Whether a member of a consumer or streams group, which has not learned of its new epoch, commits only
-    /// partitions that it has had since its old one (KIP-1251).
+    /// Whether a commit with an outdated member epoch is accepted all the same (KIP-1251). It is if
+    /// the member has owned every partition in the request without interruption since that epoch,
+    /// because no other member can then have committed them.
     fn accepts_older_epoch(&self, req: &CommitOffsets) -> bool {
         if let Some(group) = self.streams(&req.group) {
             return req.topics.iter().all(|topic| {

@@ -25,7 +25,7 @@ const REPEAT_AFTER: Duration = Duration::from_secs(60);
 const HISTORY_REBALANCES_MAX: usize = 20_000;
 
 impl GroupMachine {
-    /// The cause that a member gives. It has the client of the member if the group has the member.
+    /// Creates a cause for a member, including its client if the member is still in the group.
     pub(super) fn cause(&self, group: &str, member: &Arc<str>, reason: Reason) -> Cause {
         let client = self.groups.get(group).and_then(|group| match group {
             Group::Classic(group) => Some(&group.members.get(member)?.client),
@@ -40,7 +40,8 @@ impl GroupMachine {
         }
     }
 
-    /// The cause that a member of a LeaveGroup request gives. Administrators send no member id.
+    /// Creates the cause for a member in a LeaveGroup request. An empty member id means that an
+    /// administrator has removed it.
     pub(super) fn cause_of_leave(
         &self,
         group: &str,
@@ -105,7 +106,7 @@ impl GroupMachine {
         }
     }
 
-    /// The same for a member of the group that has sent no reason.
+    /// Calls [`Self::log_cause`] for a member whose client has sent no reason of its own.
     pub(super) fn log_member_cause(
         &mut self,
         ctx: &EventContext,
@@ -135,7 +136,8 @@ impl GroupMachine {
         }
     }
 
-    /// Logs the causes that the records of this event have, once these are appended.
+    /// Logs these causes once the records of this event are appended, and not at all if the log
+    /// refuses them.
     pub(super) fn log_causes_once_appended(
         &mut self,
         ctx: &mut EventContext,

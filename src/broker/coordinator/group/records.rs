@@ -33,8 +33,8 @@ const TYPICAL_BYTES: usize = 128;
 /// broker applies.
 pub(crate) const NO_EXPIRY: i64 = -1;
 
-/// The headers of a commit that has its own retention time. Only version 1 of the value has that time,
-/// and only version 4 has the tagged fields.
+/// The record headers of a commit that has its own retention time. Only version 1 of the value can
+/// store that time, but it lacks the tagged fields of version 4. So those are stored as headers.
 const TOPIC_ID_HEADER: &[u8] = b"topicId";
 const CURRENT_LEADER_EPOCH_HEADER: &[u8] = b"currentLeaderEpoch";
 
@@ -300,8 +300,8 @@ message! {
         [1..=1] expire_timestamp: i64 = NO_EXPIRY,
     } tagged {
         [4..] 0 topic_id: TopicId = TopicId::ZERO,
-        // Orders the commit among the unclean elections of its partition. Apache Kafka and earlier
-        // releases skip this field.
+        // The leader epoch of the partition at the time of the commit. It shows whether the commit
+        // precedes an unclean election. Apache Kafka and earlier releases skip this field.
         [4..] 1000 current_leader_epoch: LeaderEpoch = LeaderEpoch(-1),
     }
 
@@ -389,7 +389,7 @@ message! {
         metadata: Bytes,
     }
 
-    /// Kafka before 4.3 ignores the timestamp.
+    /// The group epoch and the time of a target assignment. Kafka before 4.3 ignores the time.
     pub struct ConsumerGroupTargetAssignmentMetadataValue {
         assignment_epoch: i32,
     } tagged {
@@ -449,7 +449,7 @@ message! {
         metadata_hash: i64,
     }
 
-    /// Kafka 4.1 ignores the timestamp.
+    /// The group epoch and the time of a target assignment. Kafka 4.1 ignores the time.
     pub struct ShareGroupTargetAssignmentMetadataValue {
         assignment_epoch: i32,
     } tagged {
@@ -460,7 +460,7 @@ message! {
         topic_partitions: Vec<TopicPartitions>,
     }
 
-    /// The state is always 0, for stable.
+    /// The current assignment of a share group member. `state` is always 0, which means stable.
     pub struct ShareGroupCurrentMemberAssignmentValue {
         member_epoch: i32,
         previous_member_epoch: i32,

@@ -27,6 +27,9 @@ impl MarkerWriter {
         else {
             return Ok(false);
         };
+
+        // The lookup and the append are separate steps. This condition lets the log refuse the
+        // marker if the transaction has ended in between, so it cannot abort a later one.
         let only_this =
             TransactionVerification::EndsTransactionAt(open.txn_start_offset.unwrap_or(-1));
         Box::pin(self.abort(partition, open, only_this))
@@ -34,16 +37,20 @@ impl MarkerWriter {
             .map(|()| true)
     }
 
-    /// Ensures that a marker ends no other transaction than its own. Returns false if the partition
-    /// has that marker already.
+    /// Prepares a partition for a marker, so that it ends only its own transaction. Returns `false`
+    /// if the partition already has that marker, and must not get it again.
     pub(crate) async fn prepare_marker(
         &self,
         partition: &Arc<Partition>,
         marker: Marker,
     ) -> Result<bool, ErrorCode> {
         let mut producer = marker.producer;
-        // Only a marker with this time is sure to have the epoch of its records.
+        // Find the epoch of the transaction's records. With transaction version 2, the marker has
+        // the next epoch. Only a marker with `decided_ms` is known to be of version 1, so for all
+        // others the lower epoch is assumed, which can never abort the transaction itself.
         producer.epoch -= i16::from(marker.decided_ms.is_none());
+        // A commit marker would also commit the records of an earlier transaction whose abort
+        // marker was lost, so those are aborted first.
         if marker.commit {
             self.abort_earlier(partition, producer).await?;
         }
@@ -53,7 +60,8 @@ impl MarkerWriter {
         }
     }
 
-    /// Aborts this transaction of a producer, if the condition still holds.
+    /// Appends an abort marker for an open transaction. The log checks `condition` as it appends;
+    /// if that fails, the transaction has ended or gone on, and nothing is done.
     pub(super) async fn abort(
         &self,
         partition: &Arc<Partition>,
@@ -83,7 +91,9 @@ impl MarkerWriter {
     }
 }
 
-/// Whether the partition has the marker with this timestamp, and a later transaction that is open.
+/// Whether the partition already has the marker with this timestamp, and the producer has opened
+/// its next transaction since. A second copy of the marker would then end that one. Without an open
+/// transaction, a second copy is harmless.
 async fn is_overtaken(
     partition: &Arc<Partition>,
     producer: ProducerEpoch,

@@ -1,5 +1,6 @@
-//! Gives the transactions of a producer with transaction version 1 different times of decision, because
-//! nothing else distinguishes their markers.
+//! Ensures that a producer with transaction version 1 never decides two transactions in the same
+//! millisecond. Its transactions share one epoch, so the time of the decision is all that
+//! distinguishes their markers.
 
 use std::time::Duration;
 
@@ -20,7 +21,8 @@ impl LastDecisions {
         }
     }
 
-    /// Must be called between a decision and its response.
+    /// Records that a producer has decided a transaction. This must be called before the response
+    /// is sent, so that the producer's next decision finds it.
     pub fn add(&self, producer: ProducerId) {
         self.with_current(|it| it.push(producer));
     }

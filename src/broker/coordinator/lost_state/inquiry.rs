@@ -1,4 +1,6 @@
-//! Asks all brokers what their logs and their coordinators have of transactions, and responds to that.
+//! An *inquiry* asks all brokers one of two questions: which epochs and open transactions their
+//! logs have for a producer, or which of some open transactions their coordinators will still end.
+//! It is sent as a tagged field of a WriteTxnMarkers request without markers.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -40,7 +42,8 @@ impl TxnCoordinator {
         }
         let response = Box::pin(self.markers().leaders.call(broker, request)).await;
         response.map_or_else(Findings::default, |it| {
-            // Apache Kafka and earlier releases will never report more.
+            // Apache Kafka and earlier releases ignore the inquiry. Asking again would not help, so
+            // their empty findings count as complete.
             tags::read(&it.unknown_tagged_fields, tags::FINDINGS).unwrap_or_else(|| Findings {
                 is_complete: true,
                 ..Findings::default()
@@ -81,6 +84,8 @@ impl TxnCoordinator {
                 .await
                 .ok()?;
         }
+        // The answer is reported for this leader epoch, so it counts only if this broker was the
+        // coordinator in that epoch throughout.
         state.check_leader(epoch).ok()?;
         Some((CoordinatorEpoch { partition, epoch }, known))
     }
@@ -92,7 +97,8 @@ async fn find_producer(partitions: &[Arc<Partition>], producer_id: i64) -> Findi
         ..Findings::default()
     };
     for partition in partitions {
-        // Most locks are free, and other tasks must run too.
+        // The lock of a log is usually free, so the await below seldom yields. With many
+        // partitions, this loop would otherwise starve the other tasks of its thread.
         tokio::task::coop::consume_budget().await;
         let known = partition
             .with_log_async(move |log| log.producer(producer_id))

@@ -8,12 +8,17 @@
 //! | the same | it stays open | `orphans` |
 //! | the addition of a partition that is offline during an abort | the same epoch commits its records | `partial_aborts` |
 //!
-//! With transaction version 1, the transactions of a producer share an epoch, so more rules apply. The
-//! leaders sync the decision and the markers of an abort, which also goes to every partition that has
-//! the transaction open. A marker has the time of its decision (`decisions`), by which a partition
-//! recognizes it if the coordinator has lost the completion.
+//! With transaction version 1, the transactions of a producer share an epoch, so only their markers
+//! separate them, and more rules apply:
 //!
-//! `inquiry` has the questions that brokers ask each other for this, and `search` their combined answer.
+//! - The decision and the markers of an abort are synced to disk.
+//! - An abort also goes to every partition that has the transaction open, even if the coordinator
+//!   has lost its addition.
+//! - A marker carries the time of its decision (`decisions`). If the coordinator has lost the
+//!   completion and sends the marker again, the partition recognizes it by that time.
+//!
+//! `inquiry` has the requests with which brokers examine each other's logs, and `search` combines
+//! the responses. `docs/internals/crashes.md` explains why each repair is safe.
 
 mod aborts;
 pub(crate) mod decisions;

@@ -1,8 +1,9 @@
 //! Aborts the transactions that are open in a log, but that no coordinator has any more.
 //!
-//! A log has no transactional ids, so all coordinators must respond, each in its current epoch. One
-//! that has completed a transaction since the question has also ended it here, and then the log
-//! refuses the abort. Nothing is asked in a cluster without unclean elections.
+//! A log stores producer ids but no transactional ids, so any coordinator could own a transaction.
+//! It is therefore aborted only if all coordinators have responded, each in its current leader
+//! epoch. If a coordinator has completed the transaction meanwhile, its marker is in the log, which
+//! then refuses the abort. A cluster without unclean elections makes no such checks.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -28,7 +29,8 @@ struct Suspect {
 }
 
 impl TxnCoordinator {
-    /// Never ends, and sleeps while no transaction is open.
+    /// Checks the open transactions of this broker's partitions at intervals, for as long as the
+    /// broker runs. It sleeps while no transaction is open.
     pub(crate) async fn abort_orphans(self: Arc<Self>) {
         let markers = self.markers();
         let mut ends = BTreeMap::new();
@@ -41,6 +43,10 @@ impl TxnCoordinator {
                 let (Ok(role), log) = (partition.check_leader(-1), partition.reader()) else {
                     continue;
                 };
+
+                // Skip a partition if neither it nor any coordinator can have lost records, or if
+                // its disk hangs. A topic that is being restored has transactions that no
+                // coordinator owns, but their markers are still to be loaded.
                 if (!has_lost_state && role.unclean_elections.is_empty())
                     || partition.dir().watch.is_hanging()
                     || (markers.leaders.image)().is_being_restored(&partition.name.topic)
@@ -49,7 +55,8 @@ impl TxnCoordinator {
                 }
                 let log_end = log.log_end_offset();
                 ends.insert(partition.key(), log_end);
-                // Most transactions of the present leader end before the next check.
+                // Most transactions end by themselves before the next check. So only those are
+                // examined that began under an earlier leader, or before the previous check.
                 let epoch = role.leader_epoch;
                 let inherited = log.end_offset_of_epoch(LeaderEpoch(epoch.0 - 1)).end_offset;
                 let end = inherited.max(*earlier_ends.get(&partition.key()).unwrap_or(&0));
@@ -87,7 +94,9 @@ impl TxnCoordinator {
         let mut aborts = Vec::new();
         for (position, it) in (0..).zip(suspects) {
             if !known.contains(&position) && it.partition.check_leader(it.epoch.0).is_ok() {
-                // With version 1, records since the inquiry may be of the producer's next transaction.
+                // With transaction version 1, the producer's next transaction has the same epoch,
+                // and may have begun since the inquiry. The log refuses this abort if the producer
+                // has written beyond the end that was noted before.
                 let unchanged = TransactionVerification::EndsTransactionBelow(it.log_end);
                 aborts.push(self.markers().abort(&it.partition, it.producer, unchanged));
             }

@@ -95,7 +95,8 @@ impl TxnCoordinator {
         Ok(())
     }
 
-    /// A higher epoch makes the partitions abort what is open, before they accept a record with it.
+    /// Raises the epoch of the transactional id, which fences this producer. A partition aborts an
+    /// open transaction of an earlier epoch before it accepts records of the new one.
     async fn fence(&self, id: &Arc<str>, producer: ProducerEpoch) -> Result<(), ErrorCode> {
         let request = RaiseEpoch {
             transactional_id: id.clone(),

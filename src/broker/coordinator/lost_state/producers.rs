@@ -1,5 +1,6 @@
-//! Completes what a coordinator has of a producer with what the logs of all partitions have, before
-//! that producer starts or ends a transaction.
+//! After an unclean election of its partition, a coordinator may lack the latest records about a
+//! producer. Before that producer starts or ends a transaction, the logs of all partitions are
+//! searched for what is missing.
 //!
 //! An election proves no loss, so nothing here waits for a partition that is offline, and no step does
 //! harm if the coordinator has lost nothing.
@@ -18,8 +19,9 @@ use barnabas_base::TopicPartition;
 use barnabas_metadata::names::TRANSACTION_STATE_TOPIC;
 use barnabas_protocol::error::ErrorCode;
 
-/// The logs are no longer searched for an id that was used this long after an election. That only
-/// limits the cost: one search would do, and the margin allows for clocks that are wrong.
+/// The logs are no longer searched for a transactional id that was used this long after the
+/// election. The limit only saves work. One search after the election would be enough, and the
+/// margin allows for wrong clocks.
 const SEARCHED_FOR_MS: i64 = 24 * 60 * 60 * 1000;
 
 /// The state of a transactional id, which may lack its last records.
@@ -43,6 +45,7 @@ impl TxnCoordinator {
         let producer_id = state.stored.producer_id;
         let search = self.search_logs(producer_id).await;
         let needs_new_id = is_new_producer && state.predates_election && !search.is_complete();
+        // The highest epoch marks the producer id as used up, so InitProducerId replaces it.
         let epoch = if needs_new_id {
             i16::MAX
         } else {
@@ -68,11 +71,14 @@ impl TxnCoordinator {
     pub async fn add_lost_partitions(&self, end: EndTransaction) -> Result<(), ErrorCode> {
         let id = end.transactional_id;
         let producer = end.producer;
-        // The next epoch aborts what such an abort misses.
+        // With transaction version 2, an abort that misses a partition does no harm. The next
+        // transaction has a higher epoch, and the partition aborts the earlier one before it
+        // accepts that.
         if !end.commit && end.bumps_epoch {
             return Ok(());
         }
         let is_unconfirmed = self.send(&id, IsUnconfirmed(id.clone())).await?;
+        // A transaction that began under this coordinator cannot have lost any partitions.
         if end.commit && !is_unconfirmed {
             return Ok(());
         }
@@ -80,6 +86,8 @@ impl TxnCoordinator {
         let Some(state) = state.filter(|it| it.stored.producer() == producer) else {
             return Ok(());
         };
+        // Adding partitions starts a transaction if none is open. That must not happen for a
+        // request that the coordinator would refuse anyway.
         let can_succeed = match state.stored.state {
             TxnState::Ongoing => true,
             TxnState::Empty => !end.commit,
@@ -132,14 +140,17 @@ impl TxnCoordinator {
             return Ok(None);
         };
         let is_unconfirmed = self.send(id, IsUnconfirmed(id.clone())).await?;
-        // Other changes can be the coordinator's own.
+        // Find the last time at which the producer itself has acted. `updated_ms` is such a time
+        // only in the state `Empty`, because the coordinator also updates it when it aborts or
+        // completes a transaction.
         let used_ms = if stored.state == TxnState::Empty {
             stored.updated_ms
         } else {
             stored.started_ms
         };
         let used_after_ms = used_ms.saturating_sub(loss.election.timestamp);
-        // The coordinator that the election has chosen needs no clock for this.
+        // If this coordinator was chosen by that election, all state that it has loaded predates
+        // the election. A later coordinator has to compare timestamps.
         let predates_election = if loss.is_current_epoch {
             is_unconfirmed
         } else {

@@ -29,7 +29,8 @@ impl TxnCoordinator {
 }
 
 impl Search {
-    /// Whether every partition was searched.
+    /// Whether the search has covered every partition: all unfenced brokers have searched all their
+    /// logs, and no partition is without a leader while one of its replicas is offline.
     pub(super) fn is_complete(&self) -> bool {
         let topics = self.image.topics.iter();
         let mut partitions = topics.flat_map(|topic| topic.partitions.values());

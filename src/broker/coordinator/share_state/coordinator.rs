@@ -33,7 +33,8 @@ use barnabas_state_machine::handle::WeakHandle;
 
 const LOGGER: &str = "barnabas::coordinator::share_state::coordinator";
 
-/// A load replays at most about twice this many records, which are 70 MB.
+/// The number of records after which a round of snapshots starts early. A load then replays at most
+/// about twice as many, which is about 70 MB.
 const RECORDS_PER_ROUND: i64 = 250_000;
 
 /// Serves the share partitions whose partitions of `__share_group_state` this node leads.
@@ -115,7 +116,7 @@ impl ShareCoordinator {
         self.call_at(index.unwrap_or(-1), call).await
     }
 
-    /// The same for a request whose partition of the topic is known.
+    /// Like [`Self::call`], if the caller already has the partition of `__share_group_state`.
     pub(super) async fn call_at<C: StateCall>(
         &self,
         index: i32,

@@ -1,9 +1,12 @@
 //! The state machine of one partition of `__share_group_state` (`ShareCoordinatorShard`).
 //!
-//! The topic is neither compacted nor limited by retention. A replay needs the last snapshot of each
-//! share partition and what follows it, so the log is pruned up to the oldest of these snapshots. A
-//! share partition whose snapshot is older than the previous round gets a new one, so that it does
-//! not hold the log back. The timers of both end once the log has nothing but snapshots.
+//! The topic is neither compacted nor limited by retention. A replay needs the last snapshot of
+//! each share partition and the updates after it, so the log is *pruned* up to the oldest of these
+//! snapshots.
+//!
+//! A share partition that seldom changes would keep the log from being pruned. So at intervals, a
+//! *round* writes a new snapshot for each one whose last snapshot is older than the previous round.
+//! The timers for rounds and pruning stop once the log contains only the current snapshots.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -55,7 +58,8 @@ pub struct StateMachine {
 pub(super) struct State {
     /// The last snapshot with all updates merged into it.
     pub(super) value: ShareSnapshotValue,
-    /// Leaders of lower epochs are fenced. An initialization resets only the epoch in `value`.
+    /// The highest leader epoch of any reader or writer, below which leaders are fenced. It is kept
+    /// separately because an initialization resets the epoch in `value`.
     highest_leader_epoch: LeaderEpoch,
     snapshot_offset: i64,
     /// The number of updates since the snapshot.
@@ -163,7 +167,8 @@ impl StateMachine {
             return Err(fenced_state_epoch());
         }
         let create_leader_epoch = self.require_partition(&request.key)?;
-        // A late copy of a repeated request must not discard what consumers have done since.
+        // The state exists already in this epoch, so this is a retry or a delayed duplicate.
+        // Executing it again would discard the progress that consumers have made since.
         if request.start_offset == NO_START_OFFSET
             && before.is_some_and(|it| it.state_epoch == request.state_epoch)
         {
@@ -200,6 +205,8 @@ impl StateMachine {
         require_not_negative("leader epoch", leader_epoch.0)?;
         let state = self.state_for_leader(&key, leader_epoch, "Read")?;
         self.require_partition(&key)?;
+        // A read also writes: it stores the epoch of the new leader, which fences the previous one,
+        // and removes offsets that an unclean election has lost.
         let mut value = &state.value;
         let shortened = without_lost_tail(state, &lost_tails, leader_epoch, now);
         if let Some(shortened) = &shortened {
@@ -355,7 +362,8 @@ impl StateMachine {
 
     fn start_timers(&mut self, now: Now) {
         let settings = &self.settings;
-        // The snapshots of a round are at most a tenth of the records.
+        // A round writes up to one snapshot for each state. With many states, rounds are spaced
+        // further apart, so that they write at most a tenth of all records.
         let snapshots = i64::try_from(self.states.len()).unwrap_or(i64::MAX);
         let limit = settings.records_per_round.max(snapshots.saturating_mul(10));
         if now.end_offset - self.round_end_offset > limit {
@@ -368,7 +376,8 @@ impl StateMachine {
             .get_or_insert(now.instant + settings.prune_interval);
     }
 
-    /// Also deletes the states in topics whose deletion no state machine has seen or could store.
+    /// Runs a round of snapshots. It also deletes the states of topics that no longer exist, in
+    /// case their deletion was missed or could not be stored.
     fn snapshot_cold_states(&mut self, now: Now) -> Outcome<Self> {
         let needed_records = now.end_offset - self.first_needed_offset(now);
         let can_shrink = usize::try_from(needed_records).is_ok_and(|it| it > self.states.len());
@@ -395,7 +404,8 @@ impl StateMachine {
         offsets.min().unwrap_or(now.end_offset)
     }
 
-    /// A pruned log may begin with updates, which a later snapshot or tombstone replaces.
+    /// The state of a key, which is created if it is missing. A pruned log may begin with updates
+    /// whose snapshot is gone; a later snapshot or tombstone then replaces the result.
     fn state_for_replay(&mut self, key: &SharePartitionKey, offset: i64) -> &mut State {
         self.states.entry(key.clone()).or_insert_with(|| State {
             value: ShareSnapshotValue::default(),
@@ -419,7 +429,8 @@ fn apply(update: &ShareUpdateValue, value: &mut ShareSnapshotValue) {
     value.state_batches = ranges::merge(ranges, value.start_offset);
 }
 
-/// The state without the offsets of lost records, if it has any.
+/// Returns the state shortened to the records that have survived an unclean election, or `None` if
+/// it has no lost offsets. New records reuse those offsets, and would otherwise count as delivered.
 fn without_lost_tail(
     state: &State,
     tails: &[LostTail],
@@ -468,7 +479,8 @@ fn tombstone(key: &SharePartitionKey) -> JournalEntry<StateRecord> {
     JournalEntry::Record(StateRecord::Snapshot(key.clone(), None))
 }
 
-/// Kafka 4.4 has another message for this code than Kafka 4.1.
+/// The refusal of an outdated state epoch. Its message is spelled out, because the default one of
+/// this code differs between Kafka 4.1 and 4.4.
 fn fenced_state_epoch() -> Refusal {
     let why = "The coordinator rejected the request because the state epoch did not match.";
     Refusal::new(ErrorCode::FencedStateEpoch, why)

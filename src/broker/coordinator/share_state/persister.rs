@@ -1,9 +1,10 @@
 //! The client of the share coordinators, for the group coordinator and the leaders of partitions
 //! (`PersisterStateManager`). The coordinator of this node is called directly.
 //!
-//! A request is repeated while its coordinator moves, loads or cannot be reached, which is safe as
-//! long as two resets have different state epochs. After [`RETRY_TIME`] it fails with COORDINATOR_NOT_AVAILABLE, although it may have
-//! taken effect.
+//! A request is retried while its coordinator moves, loads or cannot be reached. That is safe
+//! because merging a write twice changes nothing, and two resets have different state epochs, so a
+//! late one is fenced. After [`RETRY_TIME`] the request fails with COORDINATOR_NOT_AVAILABLE,
+//! although it may have taken effect.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -26,7 +27,7 @@ use barnabas_metadata::names::SHARE_GROUP_STATE_TOPIC;
 use barnabas_os::clock;
 use barnabas_protocol::error::{ErrorCode, Refusal};
 
-/// Half of the time for which clients wait for a response by default.
+/// How long a request is retried: half of the default request timeout of clients.
 const RETRY_TIME: Duration = Duration::from_secs(15);
 /// The delay between two attempts doubles between these bounds.
 const RETRY_DELAY_MIN: Duration = Duration::from_millis(2);
@@ -206,7 +207,8 @@ impl Persister {
         }
     }
 
-    /// Returns the error for the attempt that has missed the topic.
+    /// Asks for the creation of `__share_group_state`, unless another request is doing so. Returns
+    /// a retriable error for the attempt that has found the topic missing.
     async fn create_topic(&self) -> Refusal {
         if let Ok(create) = self.create_topic.try_lock() {
             create().await;
@@ -219,7 +221,8 @@ impl Persister {
         let Err(Refusal { code, .. }) = result else {
             return true;
         };
-        // The metadata of another broker may be older.
+        // If this broker's metadata has the partition, the coordinator's is probably just older,
+        // and a retry will succeed.
         let is_unknown_there = *code == ErrorCode::UnknownTopicOrPartition
             && key.leader_epoch_in(&(self.brokers.image)()).is_some();
         !is_unknown_there && !RETRIABLE.contains(code)
@@ -240,7 +243,8 @@ fn not_available(last: Refusal) -> Refusal {
     )
 }
 
-/// Earlier releases of Barnabas register the level 1 of share groups, but lack their APIs.
+/// The error for a request without a response. The cause can also be a broker of an earlier
+/// release, which reports that it supports `share.version` 1 but lacks the APIs.
 fn no_response(node: NodeId) -> Refusal {
     let why = format!("Broker {node} does not respond, or its release has no share coordinator.");
     Refusal::new(ErrorCode::NetworkException, why)

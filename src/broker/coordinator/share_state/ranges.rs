@@ -12,7 +12,7 @@ pub(super) fn merge(mut ranges: Vec<StateBatch>, start_offset: i64) -> Vec<State
         range.first_offset = range.first_offset.max(start_offset);
         range.first_offset <= range.last_offset
     });
-    // The stable sort needs linear time for two sorted lists.
+    // The input is usually two sorted lists, which the stable sort merges in linear time.
     ranges.sort_by_key(|range| range.first_offset);
     if ranges.is_sorted_by(|range, next| range.last_offset < next.first_offset) {
         ranges.dedup_by(|next, range| join(range, next));
@@ -31,6 +31,8 @@ pub(super) fn merge(mut ranges: Vec<StateBatch>, start_offset: i64) -> Vec<State
 fn resolve_overlaps(ranges: &[StateBatch]) -> Vec<StateBatch> {
     let mut disjoint = Vec::with_capacity(ranges.len());
     let mut waiting = ranges.iter().peekable();
+    // The top of this heap is the winner among the ranges that have begun. A range that has ended
+    // is removed only when it reaches the top.
     let mut begun = BinaryHeap::new();
     let mut offset = i64::MIN;
     loop {

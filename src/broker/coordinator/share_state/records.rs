@@ -20,12 +20,13 @@ message! {
         state_batches: Vec<StateBatch>,
     } tagged {
         0 delivery_complete_count: i32 = NO_COUNT,
-        // The epoch of the partition at `create_timestamp`, which orders a reset among the unclean
-        // elections. Apache Kafka and earlier releases skip this field.
+        // The leader epoch of the partition at `create_timestamp`. It shows whether a reset
+        // precedes an unclean election. Apache Kafka and earlier releases skip this field.
         1000 create_leader_epoch: LeaderEpoch = LeaderEpoch(-1),
     }
 
-    /// A change of a share partition. -1 for the leader epoch or the start offset keeps that.
+    /// A change of a share partition. A leader epoch or start offset of -1 leaves the stored one
+    /// unchanged.
     pub struct ShareUpdateValue {
         snapshot_epoch: i32,
         leader_epoch: LeaderEpoch = LeaderEpoch(0),

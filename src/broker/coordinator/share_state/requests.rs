@@ -81,7 +81,8 @@ pub struct ReadState {
 }
 
 message! {
-    /// New records have the offsets from here on, so a state from before the election ends here.
+    /// The offset from which an unclean election has lost records. New records reuse those offsets,
+    /// so a state from before the election is valid only below it.
     pub struct LostTail {
         election: UncleanElection,
         offset: i64,
@@ -116,7 +117,8 @@ pub struct WriteState {
 
 /// The start offset and the number of finished records after a write, given both before it.
 pub(super) fn progress_after(before: (i64, i32), write: &WriteState) -> (i64, i32) {
-    // At one start offset the number only grows, so the higher one is the later one.
+    // Writes can be repeated or overtaken, so the later progress must be recognized by its value.
+    // The start offset only rises, and while it stays the same, so does the count.
     before.max((write.start_offset, write.delivery_complete_count))
 }
 

@@ -1,8 +1,9 @@
 //! Orders, merges and batches writes of share state. Nothing here waits for more writes: only those
 //! that would have to wait anyway are combined.
 //!
-//! A share partition has one write under way, with all its attempts, and the writes behind that are
-//! merged into one. Their number is limited by the locks of the share partition.
+//! Each share partition has at most one write in progress, including its retries. The writes that
+//! arrive meanwhile are queued, and then merged into one. The queue needs no limit of its own,
+//! because a share partition has a limited number of record locks.
 
 use std::collections::VecDeque;
 use std::collections::hash_map::Entry;
@@ -21,7 +22,7 @@ use barnabas_protocol::error::{ErrorCode, Refusal};
 
 /// The most share partitions in one message.
 pub(super) const CALLS_PER_MESSAGE: usize = 1000;
-/// A merged write stays far below the size limit of a batch with this many ranges.
+/// The most ranges in a merged write, which keeps it far below the size limit of a batch.
 const MERGED_RANGES_MAX: usize = 10_000;
 /// The most messages with writes of one group that are on their way to one broker.
 const MESSAGES_IN_FLIGHT_MAX: usize = 4;
@@ -30,7 +31,7 @@ type Written = Result<(), Refusal>;
 
 /// The writes that wait, for each share partition with a write under way.
 pub(super) struct WriteQueues {
-    /// An entry without a write only waits for those before it.
+    /// An entry without a write is a reader that waits for the writes before it.
     waiting: Mutex<FastMap<SharePartitionKey, VecDeque<Waiting<Option<WriteState>>>>>,
     tasks: Tasks,
 }
@@ -41,13 +42,15 @@ type Waiting<T> = (T, oneshot::Sender<Written>);
 pub struct PendingWrite(Pending);
 
 enum Pending {
-    /// The write runs in this future, so that it needs no other task.
+    /// No other write was in progress, so this one runs in the caller's future, and needs no task
+    /// of its own.
     First(BoxFuture<'static, Written>, Arc<WriteQueues>),
     Queued(oneshot::Receiver<Written>),
     Done,
 }
 
-/// The right to write a share partition. If it is dropped, the waiting writes fail.
+/// The exclusive right to write the state of one share partition. If it is dropped early, the
+/// queued writes fail.
 struct Turn {
     queues: Arc<WriteQueues>,
     /// `None` once the queue is gone.
@@ -183,7 +186,8 @@ impl Future for PendingWrite {
 
 impl Drop for PendingWrite {
     fn drop(&mut self) {
-        // A runtime that is being dropped takes no more tasks.
+        // The caller has lost interest, but the write must finish, so a task takes it over. That is
+        // impossible while the runtime itself is being dropped.
         if let Pending::First(write, queues) = std::mem::replace(&mut self.0, Pending::Done)
             && tokio::runtime::Handle::try_current().is_ok()
         {
@@ -236,7 +240,8 @@ impl Outboxes {
         let needs_sender = {
             let mut boxes = self.boxes.lock();
             let outbox = boxes.entry(address.clone()).or_default();
-            // The sender for an earlier write also takes this one.
+            // If the outbox is not empty, a task is already due to take its writes, including this
+            // one. At the limit of tasks, the first one to finish its message takes it.
             let needs_sender = outbox.writes.is_empty() && outbox.senders < MESSAGES_IN_FLIGHT_MAX;
             outbox.senders += usize::from(needs_sender);
             outbox.writes.push_back((write, sender));

@@ -60,15 +60,19 @@ pub struct TxnMachine {
     ids: BTreeMap<Arc<str>, TxnMetadata>,
     /// The requests that wait until a transaction is complete.
     waiting: BTreeMap<Arc<str>, Vec<RequestId>>,
-    /// The partitions that delay a prepared transaction, once its others have their marker.
+    /// For a prepared transaction that has some of its markers, the partitions that still lack
+    /// theirs. Only DescribeTransactions uses this.
     unmarked: BTreeMap<Arc<str>, Vec<TopicPartition>>,
-    /// The start of each open transaction, and the first check that has seen it. That bounds its age if the
-    /// wall clock steps back.
+    /// When each open transaction was first seen by the check for timeouts. That is a monotonic
+    /// time, so a transaction times out even if the wall clock is set back.
     first_checks: BTreeMap<Arc<str>, (i64, Instant)>,
     timers: Timers<Deadline>,
     /// The markers of the transactions that an earlier coordinator has prepared.
     inherited: Vec<WriteMarkers>,
-    /// The loaded ids whose producer can commit partitions that they lack, and when that times out.
+    /// The transactional ids that were loaded from the log, and have not been initialized or
+    /// decided a transaction under this coordinator. If the log has lost its tail, their producers
+    /// may be in a transaction with partitions that are not recorded here. The value is the time at
+    /// which such a transaction would time out.
     unconfirmed: BTreeMap<Arc<str>, Instant>,
 }
 
@@ -127,6 +131,8 @@ impl TxnMachine {
             Some(known) => known.initialized(request, (self.settings.version)())?,
             None => TxnMetadata::new(request)?,
         };
+        // If a transaction was open, `next` aborts it. The new producer must retry until all
+        // markers are written, as in Kafka.
         let result = if next.stored.state == TxnState::Empty {
             Ok(next.producer())
         } else {
@@ -193,7 +199,8 @@ impl TxnMachine {
         }
     }
 
-    /// The responses need no commit: they only make their callers repeat a request.
+    /// Responds to the requests that wait for the completion of a transaction. The responses need
+    /// not wait for replication, because they only make their callers retry a request.
     fn end_waiting(&mut self, step: &mut Step, id: &Arc<str>) {
         if let Some(waiting) = self.waiting.remove(id) {
             self.timers.cancel(&Deadline::Waiting(id.clone()));
@@ -212,7 +219,9 @@ impl TxnMachine {
         Some(transaction)
     }
 
-    /// Leaders abort the other transactions, so a producer that could still continue one is fenced.
+    /// Returns the positions of those open transactions that this coordinator may still end. The
+    /// leaders of their partitions abort all others. If a producer could continue one of those, it
+    /// is fenced here, so that it cannot commit a transaction whose first records were aborted.
     fn find_known(&mut self, step: &mut Step, FindKnown(open): &FindKnown) -> Vec<i32> {
         let asked = BTreeSet::from_iter(open.iter().map(|it| it.producer_id));
         let owners = self.ids.iter().map(|it| (it.1.stored.producer_id.0, it));
@@ -229,10 +238,14 @@ impl TxnMachine {
             if matches!(stored.state, TxnState::Ongoing | TxnState::Prepare { .. }) {
                 let partition = TopicPartition::new(open.topic.clone(), open.partition);
                 let is_next = stored.producer_epoch.checked_add(1) == Some(open.epoch);
+                // The addition of the partition may be among the lost records, and the end of the
+                // transaction then still reaches it (`add_lost_partitions`).
                 let may_be_lost = until.is_some() && (is_current || is_next);
                 known.extend((may_be_lost || stored.contains(&partition)).then_some(position));
             } else if let Some(until) = until.filter(|_| is_current) {
-                // With version 1, a commit would pass for a repetition of the last one.
+                // With transaction version 1, the producer may be in a transaction whose start was
+                // lost. Its commit will search the logs and end it, so it gets the transaction
+                // timeout for that before it is fenced.
                 if stored.client_version < EPOCH_BUMP_VERSION && step.now.instant < *until {
                     known.push(position);
                 } else {
@@ -307,7 +320,8 @@ impl TxnMachine {
         self.abort_each(step, late);
     }
 
-    /// Each abort has an append of its own, so that its markers follow exactly if it was stored.
+    /// Aborts these transactions one after the other. Each has an append of its own, so its markers
+    /// are written if and only if its own record was stored.
     fn abort_each(&mut self, step: &mut Step, mut ids: Vec<Arc<str>>) {
         let Some(id) = ids.pop() else {
             return;
@@ -387,7 +401,8 @@ impl TxnMachine {
         })
     }
 
-    /// Each check is repeated only while it has something to check.
+    /// Schedules the checks for timeouts and for expiration. Each reschedules itself only while it
+    /// has something to check, so an idle coordinator has no timers.
     fn schedule_checks(&mut self, now: Now) {
         self.schedule(Deadline::Timeouts, now, self.settings.timeout_interval);
         self.schedule(Deadline::Expiration, now, self.settings.expiration_interval);
@@ -418,7 +433,8 @@ impl Machine for TxnMachine {
                 Answer::EndTransaction(self.end_transaction(&mut step, &it))
             }
             Event::CountTransactions(_) => {
-                // Metrics are needed most while commits wait for other replicas.
+                // This response does not wait for replication, because metrics are needed most when
+                // followers are slow.
                 let answer = Answer::CountTransactions(self.count_by_state());
                 step.outcome.immediate_responses.push((request_id, answer));
                 return step.outcome;
@@ -472,7 +488,9 @@ impl Machine for TxnMachine {
         let id = &record.transactional_id;
         let is_confirmed = record.value.as_ref().is_none_or(|it| match it.state {
             TxnState::Empty => true,
-            // The epoch after a timeout may be that of a producer whose last decision was lost.
+            // A decision normally ends the doubt, but an abort with a raised epoch does not. The
+            // coordinator may have made it after a timeout, and a producer whose last decision was
+            // lost may already be using that same epoch.
             TxnState::Prepare { commit } => commit || it.client_version < EPOCH_BUMP_VERSION,
             TxnState::Ongoing | TxnState::Complete { .. } => false,
         });

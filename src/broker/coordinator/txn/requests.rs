@@ -101,9 +101,11 @@ pub struct Marker {
     pub producer: ProducerEpoch,
     pub commit: bool,
     pub coordinator_epoch: i32,
-    /// Whether the epoch is that of the producer's next transaction.
+    /// Whether `producer` has the epoch of the next transaction, one above that of the records
+    /// (transaction version 2).
     pub has_next_epoch: bool,
-    /// The base timestamp of the marker, if the epoch does not distinguish it from others.
+    /// With transaction version 1, the time of the decision. It becomes the base timestamp of the
+    /// marker, and distinguishes it from other markers of the same epoch.
     pub decided_ms: Option<i64>,
     /// Whether the transaction may be complete although its coordinator has no record of that.
     pub may_be_repeated: bool,
@@ -135,7 +137,8 @@ pub struct ListTransactions;
 #[derive(Clone, Debug)]
 pub struct IsUnconfirmed(pub Arc<str>);
 
-/// Returns the positions of those transactions that may get a marker in their partition.
+/// Returns the indexes of those open transactions for which this coordinator may still write a
+/// marker.
 #[derive(Clone, Debug)]
 pub struct FindKnown(pub Arc<[OpenTransaction]>);
 

@@ -15,7 +15,8 @@ pub(super) const LAST_EPOCH: i16 = i16::MAX - 1;
 /// The transaction version from which on each transaction has an epoch of its own.
 pub(super) const EPOCH_BUMP_VERSION: i16 = 2;
 
-/// A producer that has outlived a power loss may have a higher epoch than any log still shows.
+/// The number of epochs that are skipped after a loss. A producer that has outlived a power loss
+/// may have a higher epoch than any log still shows, and must be fenced too.
 const LOST_EPOCHS_MAX: i16 = 1000;
 
 /// The state of a transactional id.
@@ -69,6 +70,10 @@ impl TxnMetadata {
             TxnState::Ongoing => return Ok(self.fenced(version)),
             TxnState::Empty | TxnState::Complete { .. } => {}
         }
+
+        // A producer that recovers from an error sends its epoch (KIP-360). If that is the current
+        // one, it gets the next. If it is the previous one, the response was lost, and the retry
+        // gets the same result. Any other epoch belongs to a producer that has been fenced.
         let last_epoch = request.current.map(|it| it.epoch);
         let is_retry = last_epoch.is_some_and(|epoch| epoch != own.epoch);
         let repeatable = Some(self.stored.last_epoch).filter(|epoch| *epoch != NO_EPOCH);
@@ -141,6 +146,10 @@ impl TxnMetadata {
         if sender.id != own.id && !was_replaced {
             return Err(InvalidProducerIdMapping.into());
         }
+
+        // Whether this request retries the last decision. With transaction version 2 a decision
+        // raises the epoch, so a retry has the epoch before the current one, or the previous
+        // producer id if the epochs were used up. With version 1 it has the current epoch.
         let sent_last_decision = if request.bumps_epoch {
             was_replaced || sender.epoch.checked_add(1) == Some(own.epoch)
         } else {
@@ -152,7 +161,9 @@ impl TxnMetadata {
             {
                 Err(InvalidTxnState.into())
             }
-            // The abort after a timeout has taken the epoch that no producer may use.
+            // The coordinator has aborted the transaction itself, and raised the epoch to the value
+            // that is reserved for fencing. The producer cannot continue with that, so it gets a
+            // new producer id.
             TxnState::Complete { .. }
                 if sent_last_decision && request.bumps_epoch && own.epoch > LAST_EPOCH =>
             {
@@ -164,7 +175,9 @@ impl TxnMetadata {
             }
             TxnState::Ongoing if sender == own => self.decided(request).map(Some),
             TxnState::Empty | TxnState::Complete { .. } if sender == own => {
-                // A producer of version 2 does not know whether a failed write has added a partition.
+                // With transaction version 2, a write adds its partition implicitly. After a failed
+                // write, the producer cannot know whether a transaction is open, so it may abort
+                // even though none is.
                 if request.commit || !request.bumps_epoch {
                     return Err(InvalidTxnState.into());
                 }

@@ -48,6 +48,8 @@ impl GroupMachine {
             }
             return self.replace_empty_group(ctx, request_id, req);
         }
+        // The group exists only in memory until its first member is added. A client that asks for a
+        // member id and never returns therefore leaves no record.
         if !self.groups.contains_key(&req.group) {
             let mut group = ClassicGroup::new(req.group.clone(), Some(ctx.now.wall_ms));
             group.has_no_record = true;
@@ -122,6 +124,8 @@ impl GroupMachine {
         match instance.and_then(|instance| group.static_member_id(instance).cloned()) {
             Some(old) => self.replace_static(ctx, request_id, req, &old, id),
             None if req.instance.is_none() && req.requires_known_member_id => {
+                // The client gets its id first and must join again with it (KIP-394). If the
+                // response to a join is lost, its retry then does not add a second member.
                 group.pending.insert(id.clone());
                 self.extend_initial_delay(ctx, &req.group);
                 self.start_session(ctx, &req.group, &id, req.session_timeout_ms);
@@ -263,6 +267,10 @@ impl GroupMachine {
         };
         member.fail_waiting_requests(&mut ctx.outcome.responses, old, ErrorCode::FencedInstanceId);
         update_joining_member(&mut changed, ctx, &id, request_id, req.clone());
+
+        // A returning static member causes no rebalance if the group is stable and keeps its
+        // protocol. It gets its former assignment. The record must still be written, or the next
+        // coordinator would fence the new member id.
         let stays = changed.state == ClassicGroupState::Stable
             && changed.select_protocol() == changed.protocol;
         if stays {
@@ -285,6 +293,8 @@ impl GroupMachine {
         let old = old.clone();
         self.once_appended(ctx, move |machine, ctx| {
             if let Some(group) = machine.classic(&req.group) {
+                // The replay of the new record has updated `last_record` of the old value, which
+                // the copy from before must not undo.
                 changed.last_record = group.last_record.take();
                 *group = changed;
             }
@@ -351,7 +361,8 @@ impl GroupMachine {
             }
             leaving.member.clone()
         };
-        // An id that was only given out makes a stable group rebalance too.
+        // The cause is also logged for a member id that was given out but never used, because its
+        // removal makes a stable group rebalance too.
         if group.state != ClassicGroupState::Empty {
             let cause = self.cause_of_leave(id, &member, leaving);
             self.log_cause(ctx, id, &cause);
@@ -442,8 +453,9 @@ impl GroupMachine {
         self.groups.insert(id, Group::Classic(Box::new(group)));
     }
 
-    /// Applies the record of a classic group. After loading, the group in memory is newer than its
-    /// own record and is kept.
+    /// Applies the record of a classic group. During a load, the record replaces the group.
+    /// Afterwards the group in memory already has the change, and also waiting requests that no
+    /// record has, so it is kept.
     pub(in crate::group) fn replay_classic(
         &mut self,
         id: &Arc<str>,

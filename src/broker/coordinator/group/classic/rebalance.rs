@@ -161,6 +161,9 @@ impl GroupMachine {
         let Some(group) = self.classic(id) else {
             return;
         };
+
+        // Dynamic members that have not rejoined in time are removed. A static member stays until
+        // its session expires, so that it can return to the same partitions (KIP-345).
         let late = group
             .members
             .iter()
@@ -255,6 +258,8 @@ impl GroupMachine {
         // The last of several assignments for the same member applies.
         let assignments: HashMap<_, _> = req.assignments.into_iter().collect();
         let record = group.record(|id, _| assignments.get(id).cloned().unwrap_or_default());
+        // An assignment that cannot be stored must not be handed out, because the next coordinator
+        // would not have it. All members get an error and rejoin.
         if !(settings.record_fits)(&record) {
             group.add_waiting_sync(&mut ctx.outcome.responses, request_id, &req.member);
             let released = fail_waiting_syncs(group, ctx, ErrorCode::UnknownServerError);

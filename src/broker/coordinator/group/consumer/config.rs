@@ -1,7 +1,7 @@
 //! The options of one consumer group, and the rules that depend on the level of the cluster.
 //!
-//! Every level has all bug fixes. Only these deliberate changes of Kafka follow `metadata.version`,
-//! because a working application could notice them:
+//! Kafka's bug fixes apply at every `metadata.version`. Only the following deliberate changes of
+//! its behavior depend on that level, because a working application could notice them:
 //!
 //! | rule | from the level of | why not at every level |
 //! |---|---|---|

@@ -164,6 +164,9 @@ pub(super) fn heartbeat(
     let owned = req.owned.as_deref();
     let reconciled = assign_and_reconcile(&mut draft, &member, &updated, owned, inputs)?;
     let new_state = (reconciled != updated).then_some(reconciled.state);
+
+    // A client sends all its fields again after an error or a timeout. It may have missed a
+    // response then, so it gets its assignment even if that is unchanged.
     let is_full = req.rebalance_timeout_ms.is_some()
         && (req.topics.is_some() || req.regex.is_some())
         && req.owned.is_some();
@@ -237,6 +240,9 @@ pub(super) fn find_or_create_member(
         let member = known.map(|member| Member::clone(member));
         return Ok(member.unwrap_or_else(|| Member::new(entry.member.clone())));
     };
+
+    // A member of the consumer protocol must leave before another can take its instance id. The
+    // classic protocol has no such rule: there the newer member always fences the older one.
     let is_released =
         entry.is_classic || holder.is_classic() || holder.epoch == LEAVE_GROUP_STATIC_EPOCH;
     if !is_released {
@@ -270,6 +276,7 @@ pub(super) fn check_instance_owner(
     Ok(holder)
 }
 
+/// Gives the assignment of a static member to its new member id, without raising the group epoch.
 fn replace(draft: &mut GroupDraft<'_>, old: &Member, id: &Arc<str>) -> Member {
     let new = Member {
         id: id.clone(),
@@ -345,7 +352,8 @@ pub(super) fn update_subscription(
 ) -> Result<Option<Vec<Arc<str>>>, Refusal> {
     let is_unused = draft.group.epoch == 0 && draft.group.members.is_empty();
     if is_unused && inputs.config.release >= Release::V4_3 {
-        // Epoch 1 has an empty target assignment, so a member can enter it before the first one.
+        // A new group begins at epoch 1 with an empty target assignment, as in Kafka 4.3. A member
+        // thus has an epoch to enter while the first real assignment is delayed.
         draft.write(draft.group.epoch_record(1, 0));
         draft.write(draft.group.target_epoch_record(1, NEVER_ASSIGNED));
     }
@@ -360,9 +368,12 @@ pub(super) fn update_subscription(
             if draft.group.regex_subscriber_count(pattern) == 0 {
                 check_pattern(pattern)?;
             }
+            // If the topics of the expression are known, the subscription changes now. Otherwise
+            // the epoch rises once the expression has been resolved.
             bumps |= draft.group.regexes.contains_key(pattern);
         } else {
-            // No resolution follows that could raise the epoch later.
+            // The member has dropped its expression. No resolution follows, so the epoch must rise
+            // now.
             bumps = true;
         }
     }
@@ -392,6 +403,8 @@ fn check_pattern(pattern: &str) -> Result<(), Refusal> {
 
 /// Raises the group epoch if requested or if the subscribed topics changed.
 fn bump_epoch_if_needed(draft: &mut GroupDraft<'_>, bumps: bool, inputs: &DecisionInputs<'_>) {
+    // Hashing all subscribed topics is too costly for every heartbeat, and the hash cannot have
+    // changed unless the metadata or a subscription has.
     if !bumps && inputs.known.version == Some(inputs.view.version) {
         return;
     }
@@ -522,7 +535,8 @@ pub(super) fn apply_resolved_regexes<'a>(
         };
         draft.write(draft.group.regex_record(&pattern, Some(resolved)));
     }
-    // A member may have changed to an expression without matches. Others must get its partitions.
+    // A member may have switched to an expression that matches nothing. That adds no topics, but
+    // the partitions in its target assignment must go to other members, which needs a new epoch.
     let has_foreign_target = |member: &Arc<Member>| {
         let target = draft.group.target(&member.id);
         let mut topics = target.keys();

@@ -200,7 +200,8 @@ impl GroupMachine {
             let mut away = Member::clone(&member);
             away.epoch = LEAVE_GROUP_STATIC_EPOCH;
             away.pending_revocation.clear();
-            // The successor joins with epoch 0, which the partitions then count from.
+            // The member that takes over this instance id starts at epoch 0. Without stored epochs,
+            // the partitions count as assigned since then, so its commits are accepted (KIP-1251).
             away.assignment_epochs = Arc::default();
             ctx.write(away.assignment_record(&req.group));
             let revocation = Deadline::Revocation(req.group.clone(), member.id.clone());
@@ -270,7 +271,8 @@ impl GroupMachine {
         draft.bump_epoch(hash);
         let config = self.consumer_config(&view.image, id);
         if draft.group.members.is_empty() && config.may_delay_assignments() {
-            // The next member gets its partitions at once.
+            // Reset the time of the last assignment, so that the next member of this empty group
+            // does not wait for the assignment interval.
             draft.write(
                 draft
                     .group
@@ -428,7 +430,8 @@ fn must_revoke_partitions(member: &Member) -> bool {
 }
 
 fn describe_member(group: &ConsumerGroup, member: &Member) -> DescribedConsumer {
-    // The member reads and commits a partition until it has revoked it.
+    // Partitions that are being revoked are shown as assigned, because the member still reads them
+    // and commits their offsets.
     let mut assigned = member.assigned.clone();
     for (topic, partitions) in &member.pending_revocation {
         assigned.entry(*topic).or_default().extend(partitions);

@@ -69,6 +69,9 @@ pub(super) fn upgrade_to_consumer_group(
         draft.write(member.metadata_record(&group));
     }
     let hash = subscription::group_hash(&draft.group, image);
+
+    // The generation becomes the group epoch and the epoch of every member, and each current
+    // assignment becomes the target. The requests of the classic members thus stay valid.
     draft.write(draft.group.epoch_record(classic.generation, hash));
     for member in &members {
         draft.write(draft.group.target_record(&member.id, &member.assigned));
@@ -149,6 +152,8 @@ fn upgrade_member(
             let words = "the assignment of a member cannot be read";
             Refusal::new(ErrorCode::UnknownServerError, words)
         })?;
+        // The coordinator computes the assignments from now on, and cannot produce the user data
+        // that a custom assignor passes to its members.
         if assignment.user_data.is_some_and(|data| !data.is_empty()) {
             return Err(refusal(
                 "an unsupported custom assignor is in use. Please refer to the documentation or \
@@ -296,8 +301,8 @@ impl GroupMachine {
         true
     }
 
-    /// Completes a group that was just created from its record: the record contains only one protocol
-    /// of each member.
+    /// Replaces the group that the replay has just created from its record by the converted one.
+    /// The record has only the selected protocol of each member, whereas `classic` has them all.
     fn set_converted_group(
         &mut self,
         ctx: &EventContext,

@@ -95,6 +95,9 @@ impl GroupMachine {
         let owned: Vec<(TopicId, Vec<i32>)> = owned
             .map(|(topic, partitions)| (topic, partitions.into_iter().collect()))
             .collect();
+
+        // If a classic member takes over the instance id of the last member with the consumer
+        // protocol, only classic members remain, and the group is converted back.
         let becomes_classic = replaced.as_ref().is_some_and(|old| {
             let leaving = std::slice::from_ref(&old.id);
             !old.is_classic() && can_downgrade(group, leaving, Some(&updated), self.config())
@@ -205,7 +208,9 @@ impl GroupMachine {
             return Err(ErrorCode::InconsistentGroupProtocol);
         }
         let session_ms = classic.session_timeout_ms;
-        // A member that must revoke partitions has already rejoined.
+        // A newer assignment normally makes the member join again. One that must revoke partitions
+        // is exempt: it needs this response to learn which ones, and joins again after revoking
+        // them.
         let must_join = self.has_newer_assignment(ctx, group, member)
             && member.state != MemberState::UnrevokedPartitions;
         if must_join {
@@ -253,8 +258,9 @@ impl GroupMachine {
         Ok(())
     }
 
-    /// Whether a join would lead a classic member to a later epoch. While an assignment is delayed,
-    /// the member would otherwise join again and again.
+    /// Whether a classic member would get a later epoch by joining again. A higher group epoch is
+    /// not enough: while the next assignment is delayed, the member would join again and again in
+    /// vain.
     fn has_newer_assignment(
         &self,
         ctx: &EventContext,
@@ -314,6 +320,10 @@ impl GroupMachine {
         ms: i32,
     ) {
         let join = Deadline::MemberJoin(group.clone(), member.clone());
+
+        // Every heartbeat asks the member to rejoin, but only the first starts the timeout.
+        // Otherwise a member that keeps sending heartbeats without rejoining would never be
+        // removed.
         if !self.timers.is_set(&join) {
             self.schedule(ctx, join, ms);
         }
@@ -331,7 +341,8 @@ fn supports(group: &ConsumerGroup, req: &JoinGroup) -> bool {
 }
 
 /// Whether the target assignment is outdated, or a member other than `replaced` has not reached it.
-/// A classic group takes the target for what its members own, and would never catch up.
+/// The converted group must then rebalance, because the conversion records the targets as the
+/// members' assignments.
 fn has_unfinished_rebalance(group: &ConsumerGroup, replaced: &str) -> bool {
     let mut others = group.members.values().filter(|it| *it.id != *replaced);
     group.epoch > group.target_epoch || others.any(|it| !it.is_reconciled_to(group.target_epoch))

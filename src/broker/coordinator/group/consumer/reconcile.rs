@@ -32,7 +32,8 @@ pub(super) struct ReconciliationTarget<'a, F> {
     /// Returns whether the member is subscribed to a topic. The target assignment can be older than
     /// the subscription, and the member gets only topics that are in both.
     pub(super) is_subscribed: &'a dyn Fn(TopicId) -> bool,
-    /// Whether the member has just changed its subscription, and must lose other topics now.
+    /// Whether the member has just changed its subscription. It must then give up the topics that
+    /// it has left at once, without waiting for a new target assignment.
     pub(super) has_new_subscription: bool,
     /// The partitions that the member reports as owned; `None` if it reports nothing.
     pub(super) reported: Option<&'a OwnedPartitions>,
@@ -90,7 +91,8 @@ fn still_owns_any(reported: Option<&OwnedPartitions>, partitions: &Assignment) -
     })
 }
 
-/// Takes the topics that a member has just unsubscribed from, within its epoch.
+/// Removes the partitions of topics that a member has just unsubscribed from, without changing its
+/// epoch.
 fn drop_unsubscribed<F>(member: &Member, target: &ReconciliationTarget<'_, F>) -> Member {
     let mut next = member.clone();
     if !target.has_new_subscription {
@@ -113,6 +115,9 @@ fn drop_unsubscribed<F>(member: &Member, target: &ReconciliationTarget<'_, F>) -
     with_assignment_epochs(next, member)
 }
 
+/// Computes the next assignment of a member. If it must revoke partitions first, it stays in
+/// `epoch` and gets nothing new. Otherwise it enters the target epoch with all target partitions
+/// that are free.
 fn assign_free_partitions<F>(
     member: &Member,
     epoch: i32,
@@ -148,7 +153,8 @@ where
         .iter()
         .filter(|(it, _)| target.allows(**it))
     {
-        // The member has revoked these, so it does not wait for itself.
+        // The group still lists this member as the owner of the partitions that it has just
+        // revoked. If the target gives them back, they are free for it.
         let revoked = member.pending_revocation.get(topic);
         let is_revoked = |partition| revoked.is_some_and(|it| it.contains(partition));
         let owned = member.assigned.get(topic);

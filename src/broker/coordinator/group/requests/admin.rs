@@ -90,17 +90,19 @@ pub struct GroupSummary {
     pub share_partitions: Assignment,
 }
 
-/// The offsets of a group in one topic. A copy of all takes a few percent of the coordinator's memory.
+/// The offsets of a group in one topic. They are packed, so that a copy of all offsets for the
+/// metrics takes only a few percent of the coordinator's memory.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TopicOffsets {
     pub topic: Arc<str>,
     rows: PackedRows<3>,
 }
 
-/// How far a group has come in a partition.
+/// The position of a group in one partition.
 pub struct GroupPosition {
     pub at: (TopicPartition, i64),
-    /// The records above the offset that a share group has finished.
+    /// For a share group, the number of records above the offset that are already acknowledged or
+    /// archived.
     pub finished: i64,
 }
 
@@ -154,7 +156,8 @@ pub struct ListedRebalance {
     pub end: Option<(Duration, i32)>,
     /// The first cause.
     pub reason: &'static str,
-    /// The words of the client that caused it (KIP-800). They may name topics.
+    /// The reason that the client has sent with its request (KIP-800). It may contain the names of
+    /// topics.
     pub client_reason: Option<Arc<str>>,
     pub member: Option<NamedMember>,
     /// The members that took longest, the slowest first.

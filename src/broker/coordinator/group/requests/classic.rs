@@ -27,7 +27,7 @@ pub struct JoinGroup {
     /// The topics that the client may see, if the regular expressions of other members must be
     /// resolved again.
     pub visible_topics: TopicFilter,
-    /// Why the member joins, in the words of its client (KIP-800).
+    /// The reason that the client gives for joining (KIP-800).
     pub reason: Option<Arc<str>>,
 }
 
@@ -110,6 +110,6 @@ pub struct LeaveGroup {
 pub struct LeavingMember {
     pub member: Arc<str>,
     pub instance: Option<Arc<str>>,
-    /// Why the member leaves, in the words of the client (KIP-800).
+    /// The reason that the client gives for leaving (KIP-800).
     pub reason: Option<Arc<str>>,
 }

@@ -80,8 +80,8 @@ pub struct StoreResolvedRegexes {
 #[derive(Clone, Debug)]
 pub struct UnresolvedPatterns {
     pub(crate) patterns: Vec<Arc<str>>,
-    /// The topics that the member may see whose request needs the result. As in Kafka, the result
-    /// then applies to the whole group.
+    /// The topics that the member whose request has started the resolution is authorized to see. As
+    /// in Kafka, the result then applies to the whole group.
     pub(crate) visible_topics: TopicFilter,
 }
 

@@ -72,7 +72,8 @@ pub struct Loss {
     pub(crate) election: UncleanElection,
     /// The end of the records that have survived, which is the offset of the first new record.
     pub(crate) surviving_end: i64,
-    /// Known only if the commit lies beyond the surviving records.
+    /// The current end of the log. It is looked up only if the commit lies beyond the surviving
+    /// records.
     pub(crate) log_end: Option<i64>,
 }
 
@@ -156,6 +157,7 @@ pub struct DeleteTopicOffsets {
 #[derive(Clone, Debug)]
 pub struct ExpireOffsets;
 
-/// Raises the committed offsets of all groups to these, whether they have members or not.
+/// Raises the committed offsets of all groups, with or without members, to at least these offsets
+/// by topic and partition.
 #[derive(Clone, Debug)]
 pub struct RaiseOffsets(pub Arc<FastMap<(TopicId, i32), i64>>);

@@ -29,7 +29,8 @@ pub struct ShareHeartbeat {
     pub client: Client,
     /// Whether the response may wait for the initialization of partitions.
     pub may_wait: bool,
-    /// A repeated join does not bring back a member that has left meanwhile.
+    /// Whether the broker repeats this request after it has waited. A repeated join must not add
+    /// the member again if it has left meanwhile.
     pub is_repeated: bool,
 }
 
@@ -78,7 +79,8 @@ pub struct ListSharePartitions {
 #[derive(Clone, Debug)]
 pub struct AlterShareOffsets {
     pub group: Arc<str>,
-    /// The name and the new offsets of each topic. All partitions exist, and each topic has one.
+    /// The name and the new offsets of each topic. The caller has checked that all partitions
+    /// exist, and that each topic has at least one.
     pub topics: BTreeMap<TopicId, (Arc<str>, BTreeMap<i32, i64>)>,
 }
 

@@ -37,8 +37,9 @@ pub(super) fn assign(members: &[MemberSpec], partitions: &Assignment) -> Vec<Ass
     targets
 }
 
-/// The part of its subscribed partitions that a member without any uses until the next target
-/// assignment. Successive members get different parts, and share them with the present members.
+/// A temporary assignment for a member without partitions, which it uses until the next target
+/// assignment is computed. Members that join one after the other get different parts of
+/// `partitions`, and share them with the present owners.
 pub(super) fn provisional(partitions: &Assignment, member_count: usize) -> Assignment {
     let all = list(partitions);
     let count = all.len().div_ceil(member_count.max(1));
@@ -90,7 +91,9 @@ fn distribute(
         (member, before)
     };
     let mut shares: Vec<_> = subscribers.into_iter().map(previous).collect();
-    // The first members get the larger quota: those that have most, then those with fewest others.
+    // The places may not divide evenly, and the first members in this order get one more. Members
+    // that already have the most come first, so that few partitions move. Ties go to those with the
+    // fewest partitions of other topics.
     shares.sort_by_cached_key(|(member, before)| {
         let others: usize = targets[*member].values().map(|it| it.len()).sum();
         (Reverse(before.len()), others)
@@ -112,7 +115,8 @@ fn distribute(
     let mut open: VecDeque<_> = open.filter(|(_, left)| *left > 0).collect();
     for (rank, (member, mut share)) in shares.into_iter().enumerate() {
         while share.len() < quota(rank) {
-            // A partition that has one place cannot be open and in the share.
+            // A member must not get a partition twice. If each partition has only one place, an
+            // open one cannot be in its share, and the search is skipped.
             let is_new = |(it, _): &(Partition, usize)| sharers == 1 || !share.contains(it);
             let found = open.iter().position(is_new);
             let Some((partition, left)) = found.and_then(|at| open.remove(at)) else {

@@ -174,8 +174,9 @@ fn update_group(
             .activity
             .retry_at
             .is_none_or(|at| at <= inputs.now.instant);
-    // The request of an earlier attempt may still arrive, also from an earlier coordinator. With a
-    // higher epoch in the state it is fenced, and cannot erase what members have consumed by then.
+    // A retry raises the group epoch, which becomes the state epoch of its request. The request of
+    // the earlier attempt may still arrive, even from an earlier coordinator. The higher epoch
+    // fences it, so it cannot erase the progress that members have made by then.
     let mut topics = missing.keys();
     let is_retry = initializes && topics.any(|id| group.partitions.initializing.contains_key(id));
     let hash = topics_hash(group.subscribed(), image);
@@ -204,7 +205,9 @@ fn begin_initializing(
         .keys()
         .filter_map(|id| image.topics.topic_by_id(*id))
     {
-        // All records of an added partition were written while the group consumed its topic.
+        // A partition that was added to a topic which the group already consumes starts at offset
+        // 0, because all its records were written during the subscription. For a new topic,
+        // `share.auto.offset.reset` decides later.
         let start_offset = if stored.initialized.contains_key(&topic.id) {
             0
         } else {
@@ -267,7 +270,8 @@ pub(super) fn has_unassigned_partitions(group: &ShareGroup, image: &MetadataImag
     left.values().any(|it| !it.is_empty())
 }
 
-/// Whether the assignment interval has passed. A time in the future comes from another clock.
+/// Whether the assignment interval has passed. A timestamp in the future comes from another
+/// coordinator's clock, and counts as old.
 fn may_assign(group: &ShareGroup, inputs: &DecisionInputs<'_>) -> bool {
     let age_ms = u128::try_from(inputs.now.age_ms(group.assigned_at_ms));
     group.assigned_at_ms == NEVER_ASSIGNED
@@ -311,7 +315,8 @@ fn respond(
     let next = reconcile(&draft.group, member, &inputs.view.image);
     let current = next.as_ref().unwrap_or(member);
     if current != member {
-        // The draft does not apply this last record, so that it need not copy the group.
+        // This last record is not applied to the draft, because that would copy an otherwise
+        // unchanged group.
         draft.records.push(current.assignment_record(&req.group));
     }
     let needs_assignment = req.epoch == 0
@@ -346,7 +351,9 @@ fn reconcile(
     let subscribed: BTreeSet<_> = topic_ids(&member.topics, image).collect();
     next.assigned.retain(|topic, _| subscribed.contains(topic));
     if is_delayed && next.assigned.is_empty() {
-        // Kafka leaves the member idle for a heartbeat interval. Any partition can be shared.
+        // The target assignment is delayed, and Apache Kafka leaves the member idle until its next
+        // heartbeat. Partitions of a share group can have several members, so it is safe to give it
+        // some right away.
         let partitions = assignable(group, subscribed.into_iter());
         next.assigned = assign::provisional(&partitions, group.members.len());
     }

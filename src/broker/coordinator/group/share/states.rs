@@ -52,7 +52,9 @@ impl GroupMachine {
             Ok(group) if !req.topics.is_empty() => group,
             other => return Some(other.map(|_| PartitionFailures::new())),
         };
-        // Kafka keeps the epoch. A leader that has loaded an earlier reset is then not fenced.
+        // The epoch of an existing group is raised, unlike in Apache Kafka. Otherwise two resets
+        // would have the same state epoch, and a partition leader that has loaded the first could
+        // overwrite the second.
         let state_epoch = group.epoch.saturating_add(exists.into());
         ctx.write(group.epoch_record(state_epoch, group.metadata_hash));
         let mut stored = StoredPartitions::clone(&group.partitions);
@@ -140,7 +142,8 @@ impl GroupMachine {
         let mut keys = Vec::new();
         for topic in topics {
             let mut partitions = stored.begin_deleting(topic);
-            // The mark of an earlier attempt has no partitions.
+            // If an earlier deletion has failed, the record names only the topic and no longer its
+            // partitions. So all existing partitions are deleted too.
             let existing = image.topics.topic_by_id(topic).into_iter();
             partitions.extend(existing.flat_map(|it| it.partitions.keys()));
             keys.extend(partitions.into_iter().map(|index| key(id, topic, index)));
@@ -151,8 +154,12 @@ impl GroupMachine {
         self.start_change(ctx, id, purpose, StateChange::Delete(keys));
     }
 
-    /// Has lost states initialized again, after a load and from time to time. The group and its states
-    /// are in different logs, of which a loss of power may cut only one. Kafka stays stuck then.
+    /// Checks that the share coordinator still has the states of a group, and initializes missing
+    /// ones again. This runs after a load, and then at intervals.
+    ///
+    /// The group and its states are in different logs, and a power loss may take the tail of only
+    /// one. The group would then never consume those partitions again, which is what happens in
+    /// Apache Kafka.
     pub(super) fn check_states_if_due(&mut self, ctx: &mut EventContext, id: &Arc<str>) {
         let Some(group) = self.share_mut(id) else {
             return;
@@ -267,7 +274,8 @@ impl GroupMachine {
     }
 }
 
-// Topics that are gone. The share coordinator deletes their states by itself.
+// Deleted topics. Only the group's own record is updated here, because the share coordinator
+// deletes their states by itself.
 impl GroupMachine {
     /// Removes the topics for which `is_deleted` holds from all share groups.
     pub(in crate::group) fn remove_share_topics(
@@ -312,7 +320,8 @@ impl GroupMachine {
     }
 }
 
-/// The partitions of a group after a change. What has failed keeps its mark.
+/// The partitions of a group after a change. Those that have failed stay marked as initializing or
+/// deleting, so that they are retried.
 fn after_change(
     before: &StoredPartitions,
     change: &PendingChange,
@@ -323,7 +332,8 @@ fn after_change(
         let failed = failures.get(topic);
         match change.purpose {
             Purpose::Check => {}
-            // The rest of a topic that is initialized in part would count as added partitions.
+            // A topic counts as initialized only as a whole. Otherwise the retry would take its
+            // remaining partitions for newly added ones, and start them at offset 0.
             Purpose::Subscription if failed.is_some() => {}
             Purpose::Subscription | Purpose::AlterOffsets(_) => {
                 let has_failed = |index: &i32| failed.is_some_and(|it| it.contains_key(index));

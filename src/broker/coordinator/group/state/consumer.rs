@@ -85,8 +85,8 @@ pub(crate) struct Member {
     pub(crate) state: MemberState,
     pub(crate) assigned: Assignment,
     pub(crate) pending_revocation: Assignment,
-    /// The epoch at which the member got each partition of these two. A member is copied at every
-    /// heartbeat, so the map is shared.
+    /// The epoch at which the member got each partition in `assigned` and `pending_revocation`. The
+    /// map is behind an `Arc`, because a member is cloned for every heartbeat.
     pub(crate) assignment_epochs: Arc<BTreeMap<(TopicId, i32), i32>>,
 }
 
@@ -561,6 +561,8 @@ impl ConsumerGroup {
                 continue;
             };
             for partition in partitions {
+                // The partition belongs to the member that has claimed it last. That can be another
+                // one, if compaction has removed the record in which this member gave it up.
                 if owners.get(partition) == Some(&member.id) {
                     owners.remove(partition);
                 }

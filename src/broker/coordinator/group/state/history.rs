@@ -1,5 +1,5 @@
-//! The latest rebalances of the groups of one state machine. They are in no record, so they end
-//! when the groups move to another coordinator.
+//! The latest rebalances of the groups of one state machine, for the console. They are only in
+//! memory, and are lost when the groups move to another coordinator.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -15,7 +15,8 @@ use barnabas_state_machine::Now;
 
 const REBALANCES_OF_GROUP_MAX: usize = 20;
 const LATE_MEMBERS_MAX: usize = 5;
-/// A shorter wait is the time of a few requests, and does not make a member late.
+/// A member counts as late if a rebalance has waited this long for it. Shorter waits are just the
+/// time of a few requests.
 const LATE_AFTER: Duration = Duration::from_millis(500);
 const ID_BYTES_MAX: usize = 200;
 const CLIENT_REASON_BYTES_MAX: usize = 255;
@@ -23,7 +24,7 @@ const CLIENT_REASON_BYTES_MAX: usize = 255;
 #[derive(Debug, Default)]
 pub(crate) struct History {
     current: BTreeMap<Arc<str>, CurrentRebalance>,
-    /// With the id of its group, oldest first.
+    /// The finished rebalances, each with the id of its group, oldest first.
     ended: VecDeque<(Arc<str>, ListedRebalance)>,
     /// Whether a record has deleted a group since the last event.
     has_deletions: bool,
@@ -137,8 +138,8 @@ impl History {
         self.ended.is_empty() && self.current.is_empty()
     }
 
-    /// Runs between events, since the change to another protocol deletes a group and creates it
-    /// again within one.
+    /// Drops the history of deleted groups. This runs between events and not for each tombstone,
+    /// because a change of the protocol deletes a group and creates it again within one event.
     pub(crate) fn forget_deleted_groups(&mut self, groups: &Groups) {
         if std::mem::take(&mut self.has_deletions) {
             self.ended.retain(|(id, _)| groups.contains_key(id));

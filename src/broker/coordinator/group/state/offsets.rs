@@ -9,11 +9,11 @@ use barnabas_metadata::image::MetadataImage;
 use barnabas_metadata::image::topics::{Partition, PositionAge};
 use barnabas_metadata::record::UncleanElection;
 
-/// Stored offsets by group id, topic name and partition. They are boxed, since the nodes of a tree are
-/// half empty.
+/// Stored offsets by group id, topic name and partition. They are boxed because the nodes of a
+/// B-tree are often half empty, and an unused slot then wastes only a pointer.
 type OffsetsByGroup = BTreeMap<Arc<str>, BTreeMap<Arc<str>, BTreeMap<i32, Box<StoredOffset>>>>;
 
-/// The memory of an offset and of a topic in these trees, without their texts.
+/// The estimated memory for one offset, and for one topic of a group, not counting their strings.
 const OFFSET_BYTES: usize = 96;
 const TOPIC_BYTES: usize = 256;
 
@@ -33,8 +33,8 @@ pub(crate) struct StoredOffset {
     pub(crate) since_loss: SinceLoss,
 }
 
-/// What has happened to an offset since the unclean election that follows it. It is not stored, so after a
-/// change of the coordinator one more commit can be lowered.
+/// What has happened to an offset since the first unclean election after its commit. This is only
+/// in memory, so a new coordinator may lower one more commit.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct SinceLoss {
     /// Whether the members have fetched the offset, or must do so before they read on.
@@ -268,7 +268,7 @@ impl Offsets {
     }
 }
 
-/// `bytes` follows the memory of the map.
+/// Inserts or replaces an offset, and adjusts `bytes` by the change in memory.
 fn insert_offset(
     map: &mut OffsetsByGroup,
     key: &OffsetCommitKey,
@@ -291,7 +291,7 @@ fn insert_offset(
     partitions.insert(key.partition, Box::new(stored));
 }
 
-/// Returns the memory that this frees.
+/// Removes an offset, and returns the memory that this frees.
 fn remove_offset(map: &mut OffsetsByGroup, key: &OffsetCommitKey) -> usize {
     let Some(topics) = map.get_mut(&key.group) else {
         return 0;

@@ -21,7 +21,8 @@ use crate::group::requests::Client;
 /// The group epoch and the assignment epoch of a new group.
 const FIRST_EPOCH: i32 = 1;
 
-/// The time of the target assignment of a group that needs its next one at once.
+/// The value of `assigned_at_ms` that lets a group get its next target assignment at once, without
+/// waiting for the assignment interval.
 pub(crate) const NEVER_ASSIGNED: i64 = 0;
 
 /// A member of a share group.

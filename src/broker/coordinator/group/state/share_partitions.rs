@@ -94,7 +94,7 @@ impl StoredPartitions {
         initializing.extend(partitions);
     }
 
-    /// Has no effect if the topic was deleted meanwhile.
+    /// Marks a partition as initialized, unless its topic was deleted meanwhile.
     pub(crate) fn finish_initializing(&mut self, topic: TopicId, partition: i32) {
         let Some(initializing) = self.initializing.get_mut(&topic) else {
             return;
@@ -106,7 +106,8 @@ impl StoredPartitions {
         self.initialized.entry(topic).or_default().insert(partition);
     }
 
-    /// Returns the partitions that were initializing or initialized.
+    /// Marks a topic as being deleted, and returns its partitions that were initializing or
+    /// initialized.
     pub(crate) fn begin_deleting(&mut self, topic: TopicId) -> BTreeSet<i32> {
         self.deleting.insert(topic);
         let known = [&mut self.initializing, &mut self.initialized].map(|it| it.remove(&topic));
@@ -128,11 +129,13 @@ pub(crate) struct Activity {
     /// A version of the metadata image in which all subscribed partitions are initialized and in the
     /// target assignment. Heartbeats skip these checks until the image or the group changes.
     pub(crate) settled_version: Option<i64>,
-    /// A group has one change at a time, so that no request overtakes another.
+    /// The running request to the share coordinator. A group has only one at a time, so that no
+    /// request overtakes another.
     pub(crate) change: Option<PendingChange>,
     /// The earliest time at which a heartbeat repeats a failed initialization.
     pub(crate) retry_at: Option<Instant>,
-    /// When a heartbeat next has the states checked; `None` for the next heartbeat.
+    /// When to check next that the share coordinator still has the states; `None` means at the next
+    /// heartbeat.
     pub(crate) check_at: Option<Instant>,
 }
 
@@ -157,6 +160,7 @@ pub(crate) enum Purpose {
     DeleteGroup(RequestId),
     /// An earlier deletion has failed, or its coordinator has moved.
     ResumeDeletion,
-    /// A loss of power may have taken states that the group has recorded.
+    /// Checks that the states which the group has recorded still exist, since a power loss may have
+    /// removed them.
     Check,
 }

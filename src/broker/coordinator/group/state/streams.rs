@@ -32,7 +32,8 @@ pub(crate) struct StreamsGroup {
     pub(crate) transient: Transient,
 }
 
-/// What the next coordinator of a group computes again or learns from heartbeats.
+/// The state of a group that is in no record. The next coordinator computes it again, or learns it
+/// from heartbeats.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Transient {
     pub(crate) configured: Option<Configured>,
@@ -43,7 +44,8 @@ pub(crate) struct Transient {
     pub(crate) task_offsets: BTreeMap<Arc<str>, TaskOffsets>,
 }
 
-/// A configured topology, and the metadata that it holds for.
+/// A topology with its partition counts, and the version and hash of the metadata from which they
+/// were derived.
 #[derive(Clone, Debug)]
 pub(crate) struct Configured {
     pub(crate) topology: Arc<ConfiguredTopology>,

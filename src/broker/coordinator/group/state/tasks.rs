@@ -10,7 +10,7 @@ use barnabas_protocol::messages::streams_describe::Assignment;
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct TaskSet(BTreeMap<Arc<str>, BTreeSet<i32>>);
 
-/// A value for each of some tasks.
+/// A map from tasks, by subtopology id and partition, to values.
 pub(crate) type ByTask<T> = BTreeMap<Arc<str>, BTreeMap<i32, T>>;
 
 /// The tasks of a member in each role.
@@ -20,7 +20,8 @@ pub(crate) struct Tasks {
     pub(crate) active: TaskSet,
     /// The tasks that keep a copy of the state.
     pub(crate) standby: TaskSet,
-    /// Copies for a task that is about to move. The assignor gives none, but records may have them.
+    /// Warm-up copies of tasks that are about to move. The assignor of Barnabas creates none, but
+    /// stored records may have them.
     pub(crate) warmup: TaskSet,
 }
 
@@ -77,7 +78,7 @@ impl TaskSet {
         self.difference(&self.difference(other))
     }
 
-    /// The cost depends on the size of `other` only.
+    /// Removes the tasks of `other`, in a time that is proportional to the size of `other`.
     pub(crate) fn remove_all(&mut self, other: &Self) {
         for (id, removed) in other.iter() {
             if let Some(partitions) = self.0.get_mut(id) {

@@ -12,8 +12,9 @@ use barnabas_protocol::messages::streams_heartbeat::Status;
 #[derive(Debug)]
 pub(crate) struct StoredTopology {
     pub(crate) epoch: i32,
-    /// The subtopologies in the order of Kafka's hash map. The number of partitions of a repartition
-    /// topic can depend on this order, and both brokers must arrive at that of the existing topic.
+    /// The subtopologies, in the order in which Apache Kafka iterates over its hash map. The
+    /// partition count of a repartition topic can depend on this order, and Barnabas must compute
+    /// the same count as Kafka for a topic that Kafka has created.
     pub(crate) subtopologies: Vec<Subtopology>,
     /// The topics that must exist: all inputs and changelogs.
     pub(crate) required_topics: BTreeSet<Arc<str>>,
@@ -21,7 +22,8 @@ pub(crate) struct StoredTopology {
     pub(crate) readers: BTreeMap<Arc<str>, Arc<str>>,
 }
 
-/// A topology in a cluster with certain topics.
+/// A topology with the numbers of tasks and partitions that follow from the current topics of the
+/// cluster.
 #[derive(Debug, Default)]
 pub(crate) struct ConfiguredTopology {
     /// Empty if source topics are missing or the numbers of partitions contradict each other.

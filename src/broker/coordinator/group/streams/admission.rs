@@ -98,7 +98,8 @@ fn check_epoch(
     let owns_only_assigned = || {
         owned.is_some_and(|owned| {
             let mut lost = owned.difference(&current.assigned);
-            // The missed response may have made a copy active.
+            // The missed response may have promoted a standby or warm-up task to active. The member
+            // still reports it in its old role, but has not lost it.
             lost.standby.remove_all(&current.assigned.active);
             lost.warmup.remove_all(&current.assigned.active);
             lost.is_empty()
@@ -122,7 +123,7 @@ fn check_epoch(
 /// Gives the tasks of a static member that has left to its new member id.
 fn replace(draft: &mut GroupDraft<'_>, old: &StreamsMember, id: &Arc<str>) -> Result<(), Refusal> {
     if old.id != *id && draft.group.members.contains_key(id) {
-        // Kafka overwrites the other member, whose tasks then have no owner.
+        // Apache Kafka would overwrite the other member here, whose tasks would then have no owner.
         let words = format!("Member id {id} belongs to another member of the group.");
         return Err(Refusal::new(ErrorCode::InvalidRequest, words));
     }

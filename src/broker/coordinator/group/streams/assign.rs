@@ -35,7 +35,8 @@ pub(super) fn assign(
     let mut tasks = list_tasks(members, subtopologies);
     let standbys = tasks.iter().filter(|it| it.is_stateful).count() * standby_replicas;
     let mut loads = Loads::new(members, tasks.len(), standbys);
-    // Neighbouring subtopologies keep the same partitions together when a member loses tasks.
+    // Tasks are visited by partition and then by subtopology. A member that must give up tasks thus
+    // keeps the same partitions of all subtopologies.
     let mut by_partition = Vec::from_iter(0..tasks.len());
     by_partition.sort_by_key(|at| tasks[*at].partition);
     assign_active(&mut tasks, &by_partition, &mut loads);
@@ -280,7 +281,8 @@ impl Quota {
         }
     }
 
-    /// Takes a member out that has reached the quota with `count` tasks.
+    /// Records that a member now has `count` tasks. If that is its quota, it and its tasks no
+    /// longer count for the quota of the others.
     fn note(&mut self, count: usize) {
         if count == self.per_member() {
             self.members -= 1;
@@ -289,7 +291,8 @@ impl Quota {
     }
 }
 
-/// The tasks of a process for each of its members, as a fraction.
+/// The load of a process: its tasks divided by its members. The fraction is compared exactly,
+/// without dividing.
 #[derive(Clone, Copy)]
 struct Load {
     tasks: usize,

@@ -64,8 +64,9 @@ fn check_join(req: &StreamsGroupHeartbeatRequest) -> Result<(), Refusal> {
     }
 }
 
-/// Kafka has only the first of these checks. It fails with UNKNOWN_SERVER_ERROR for the other
-/// mistakes, and cannot load a record with some of them.
+/// Checks that a topology is well-formed. Apache Kafka makes only the first of these checks. For
+/// the other mistakes it fails with UNKNOWN_SERVER_ERROR, and with some of them in a record it
+/// cannot load the group.
 fn check_topology(topology: &Topology) -> Result<(), String> {
     let all = topology.subtopologies.iter();
     let mut changelogs = all.clone().flat_map(|it| &it.state_changelog_topics);

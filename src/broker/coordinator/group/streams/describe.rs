@@ -39,7 +39,8 @@ impl GroupMachine {
     }
 }
 
-/// Internal topics have their numbers of partitions if all topics fit, and else those of the client.
+/// Describes the topology. Internal topics are shown with their actual partition counts if the
+/// group is ready to run, and otherwise with those that the client has sent.
 fn describe_topology(group: &StreamsGroup, view: &MetadataView) -> Option<DescribedTopology> {
     let topology = group.topology.as_deref()?;
     let configured = heartbeat::configure(group, topology, view).ok();

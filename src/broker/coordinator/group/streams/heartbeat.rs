@@ -131,7 +131,8 @@ pub(super) fn heartbeat(
     };
     let of_group = [delay, configured.topology.obstacle.clone()];
     response.status = Some(statuses(group, member, request, of_group, settings));
-    // Kafka sends tasks only once. If that response is lost, they stay idle until the next rebalance.
+    // The tasks are also sent whenever the member reports other ones. Apache Kafka sends them only
+    // once, so if that response is lost, they stay idle until the next rebalance.
     let has_other_tasks = owned.is_some_and(|it| it != current.assigned);
     if req.member_epoch == 0 || has_new_tasks || has_other_tasks {
         response.active_tasks = Some(current.assigned.active.to_list());
@@ -142,11 +143,13 @@ pub(super) fn heartbeat(
         let listed = partitions_by_endpoint(group, &configured.topology, member, &current.assigned);
         response.partitions_by_user_endpoint = Some(listed);
     }
-    // Kafka forgets what a heartbeat has changed in the memory of a group that it creates.
+    // The heartbeat that creates a group returns endpoint epoch 0, as in Apache Kafka, which
+    // discards the in-memory changes of that heartbeat.
     let endpoint_epoch = if draft.is_new { 0 } else { endpoint_epoch };
     response.endpoint_information_epoch = endpoint_epoch;
 
-    // The draft does not apply this last record, so that it need not copy the group.
+    // This last record is not applied to the draft, because that would copy an otherwise unchanged
+    // group.
     let last = next.as_ref().map(|it| it.record(&group.id, &member.id));
     draft.records.extend(last);
     Ok(HeartbeatOutcome {
@@ -213,7 +216,8 @@ fn update_member(
         return None;
     }
     draft.write(new.record(&req.group_id, &req.member_id));
-    // A static member returns from another address without a rebalance.
+    // For a static member, only changes that the assignment depends on start a rebalance. It can
+    // thus return from another address and keep its tasks.
     let concerns_assignment = req.instance_id.is_none()
         || (new.topology_epoch, &new.rack, &new.tags, &new.process)
             != (old.topology_epoch, &old.rack, &old.tags, &old.process);
@@ -310,8 +314,9 @@ fn update_epoch(
     Some(reason)
 }
 
-/// The offsets of a member after its heartbeat, if that has any. Those of tasks that do not exist are
-/// dropped, because no record limits their size.
+/// The changelog offsets of a member after this heartbeat; `None` if it reports none. Offsets of
+/// unknown tasks are dropped. They are kept only in memory, so no limit on the size of records
+/// would bound them.
 fn reported_offsets(
     group: &StreamsGroup,
     req: &StreamsGroupHeartbeatRequest,
@@ -344,7 +349,8 @@ fn reported_offsets(
     })
 }
 
-/// Why no target assignment may be computed now. A time in the future comes from another clock.
+/// Why no target assignment may be computed now, if there is a reason. A timestamp in the future
+/// comes from another coordinator's clock, and causes no delay.
 fn delay_of_assignment(group: &StreamsGroup, inputs: &DecisionInputs<'_>) -> Option<Status> {
     let at_ms = group.target.assignment_timestamp;
     let interval_ms = i64::from(inputs.settings.assignment_interval_ms);

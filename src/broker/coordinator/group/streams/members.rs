@@ -194,7 +194,8 @@ impl GroupMachine {
     ) -> Result<StreamsHeartbeatResult, Refusal> {
         let id = &req.group_id;
         let sender = find_sender(self.find_streams_group(id)?, req).cloned();
-        // A member that was removed from its group may still end the application.
+        // The request to shut down the application counts even if its sender was already removed
+        // from the group.
         let member = sender.inspect_err(|_| self.note_shutdown_request(req))?;
         if req.member_epoch == LEAVE_GROUP_STATIC_EPOCH {
             let mut away = CurrentAssignment {
@@ -202,7 +203,8 @@ impl GroupMachine {
                 revoking: Tasks::default(),
                 ..member.current.clone()
             };
-            // The epochs of the member begin again when it returns.
+            // A returning static member starts at epoch 0. Its tasks must count as assigned since
+            // then, or its commits with an older epoch would be refused (KIP-1251).
             let epochs = away.assignment_epochs.values_mut();
             epochs.flat_map(|it| it.values_mut()).for_each(|it| *it = 0);
             ctx.write(away.record(id, &member.id));

@@ -40,6 +40,10 @@ pub(super) fn reconcile(
             return Err(Refusal::new(ErrorCode::FencedMemberEpoch, words));
         }
     };
+
+    // `lost` and `wanted` compare tasks by role, so a task that changes its role is in both. Such a
+    // task is `promoted` if a copy becomes active, and `demoted` if an active or warm-up task
+    // becomes a standby. `released` is the part of `wanted` that no other member blocks.
     let lost = current.assigned.difference(target.tasks);
     let kept = current.assigned.difference(&lost);
     let wanted = target.tasks.difference(&kept);
@@ -62,6 +66,8 @@ pub(super) fn reconcile(
         previous_epoch: current.epoch,
         ..CurrentAssignment::default()
     };
+    // As long as the member has tasks to revoke, it does not enter the target epoch and gets no
+    // additional tasks. Afterwards it gets all that are released.
     if !revoking.is_empty() && may_own(owned, &revoking, &demoted) {
         next.epoch = epoch_while_revoking;
         next.state = MemberState::UnrevokedTasks;
@@ -90,7 +96,8 @@ fn may_own(owned: Option<&Tasks>, revoking: &Tasks, assigned: &Tasks) -> bool {
     })
 }
 
-/// Those of the `wanted` tasks that no other member keeps from this one.
+/// Those of the `wanted` tasks that this member may start now, because no other member holds them
+/// in a conflicting role.
 fn released(group: &StreamsGroup, member: &StreamsMember, mut wanted: Tasks) -> Tasks {
     for other in group.members.values().filter(|it| it.id != member.id) {
         if wanted.is_empty() {

@@ -25,7 +25,8 @@ const NAMED_TOPICS_MAX: usize = 3;
 
 /// Why a topology has no tasks.
 enum Failure {
-    /// Other topics in the cluster would remove the obstacle.
+    /// The topology is valid, but the topics in the cluster are missing or have the wrong partition
+    /// counts.
     Obstacle(Status),
     Invalid(String),
 }
@@ -37,7 +38,9 @@ struct Counts<'a> {
     decided: BTreeMap<&'a str, i32>,
 }
 
-/// Configures a topology for the topics of a cluster. Fails if no topics would make it work.
+/// Derives the tasks and the internal topics of a topology from the topics of the cluster. Missing
+/// or unsuitable topics are reported in the result; an error means that the topology itself is
+/// invalid.
 pub(super) fn configure(
     topology: &StoredTopology,
     image: &MetadataImage,
@@ -102,8 +105,11 @@ impl<'a> Counts<'a> {
         self.existing(topic).or_else(decided).unwrap_or(0)
     }
 
-    /// Kafka passes over all subtopologies until nothing changes, and decides about the sinks of one
-    /// as soon as any of its inputs is known. The queue visits them in the same order.
+    /// Decides the partition counts of the repartition topics.
+    ///
+    /// Apache Kafka loops over all subtopologies until nothing changes, and decides the sinks of
+    /// one as soon as any of its inputs is known, so the result depends on the order. The queue,
+    /// which is sorted by pass and index, reproduces that order without the quadratic cost.
     fn decide_repartition_topics(&mut self, all: &'a [Subtopology]) -> Result<(), Failure> {
         let mut readers: BTreeMap<&str, Vec<usize>> = BTreeMap::new();
         for (index, subtopology) in all.iter().enumerate() {
@@ -170,9 +176,12 @@ impl<'a> Counts<'a> {
         Ok(())
     }
 
-    /// Gives the repartition topics among `topics` the number of the source topics, else that of the
-    /// fixed ones, else the largest. `is_fixed` has all repartition topics. As in Kafka, the
-    /// `fixed_counts` are those of the whole topology.
+    /// Gives all repartition topics of a copartition group the same partition count. That is the
+    /// count of the group's source topics if it has any, else the count that the application has
+    /// fixed, else the largest.
+    ///
+    /// `is_fixed` has an entry for every repartition topic. As in Kafka, `fixed_counts` are the
+    /// fixed counts of the whole topology, and not only of this group.
     fn copartition(
         &mut self,
         topics: impl Iterator<Item = &'a str>,
