@@ -1,5 +1,5 @@
-//! Reads and writes the objects of the backup. A cut is compressed with zstd; an object of a pack is a
-//! sequence of slices.
+//! Reads and writes the objects of the backup. A cut is compressed with zstd; an object of a pack
+//! is a sequence of slices.
 
 use std::ops::Range;
 use std::sync::Arc;

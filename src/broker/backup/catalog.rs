@@ -1,5 +1,5 @@
-//! The names of the objects, and what follows from a list of them: which cut a restore takes, what is
-//! missing, and what may be deleted.
+//! The names of the objects, and what follows from a list of them: which cut a restore takes, what
+//! is missing, and what may be deleted.
 //!
 //! ```text
 //! backup/cuts/GENERATION-EPOCH-NUMBER-TIME.KIND

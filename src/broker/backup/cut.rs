@@ -79,7 +79,8 @@ message! {
         first_epoch: i32 = -1,
         first_compactions: i64,
         first_size: i64,
-        // Whether the copy has reached the end of its log, and when it last did so with new batches.
+        // Whether the copy has reached the end of its log, and when it last did so with new
+        // batches.
         was_whole: bool,
         whole_ms: i64,
     }

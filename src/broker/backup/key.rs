@@ -1,8 +1,9 @@
-//! Encrypts objects with AES-256-GCM. The name of an object is authenticated with it, so a changed or
-//! exchanged object fails to decrypt.
+//! Encrypts objects with AES-256-GCM. The name of an object is authenticated with it, so a changed
+//! or exchanged object fails to decrypt.
 //!
-//! An object is its ciphertext, the tag (16 bytes), the nonce (12), the fingerprint of the key (16), the
-//! version of the format (1), and a CRC-32C of the last two (4), which distinguishes a wrong key from damage.
+//! An object is its ciphertext, the tag (16 bytes), the nonce (12), the fingerprint of the key
+//! (16), the version of the format (1), and a CRC-32C of the last two (4), which distinguishes a
+//! wrong key from damage.
 
 use aws_lc_rs::aead::{AES_256_GCM, Aad, LessSafeKey, NONCE_LEN, Nonce};
 use aws_lc_rs::hkdf::{HKDF_SHA256, Salt};

@@ -1,5 +1,5 @@
-//! A continuous backup of the whole cluster in the store of tiered storage, and the restore from it.
-//! A node without `backup.enable` runs nothing of this.
+//! A continuous backup of the whole cluster in the store of tiered storage, and the restore from
+//! it. A node without `backup.enable` runs nothing of this.
 //!
 //! A *cut* is a consistent snapshot of the cluster: its metadata, the start and end offset of each
 //! log, and the names of the objects that contain the record batches. In each *round*, every broker

@@ -1,10 +1,11 @@
 //! The group coordinator of this node
-//! (`org.apache.kafka.coordinator.group.GroupCoordinatorService`). Each group belongs to a partition
-//! of `__consumer_offsets`, whose groups are one state machine.
+//! (`org.apache.kafka.coordinator.group.GroupCoordinatorService`). Each group belongs to a
+//! partition of `__consumer_offsets`, whose groups are one state machine.
 //!
-//! The key of a committed offset names its topic. The offsets of a deleted topic are therefore removed
-//! before offsets can be committed for a new topic of the same name. A coordinator may miss that, for
-//! example in a crash, so each offset also has the id of its topic, and counts only for that one.
+//! The key of a committed offset names its topic. The offsets of a deleted topic are therefore
+//! removed before offsets can be committed for a new topic of the same name. A coordinator may miss
+//! that, for example in a crash, so each offset also has the id of its topic, and counts only for
+//! that one.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -353,7 +354,8 @@ impl Hosted for GroupMachine {
     }
 }
 
-/// Finds the topics of regular expressions on the blocking pool, and sends them to the state machine.
+/// Finds the topics of regular expressions on the blocking pool, and sends them to the state
+/// machine.
 async fn resolve_in_background(
     group: Arc<str>,
     patterns: UnresolvedPatterns,

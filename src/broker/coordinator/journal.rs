@@ -166,10 +166,11 @@ impl<R: StoredRecord> PartitionJournal<R> {
     }
 }
 
-/// The error code for a client whose records were refused. Clients retry COORDINATOR_LOAD_IN_PROGRESS
-/// and stay connected to the coordinator. Apache Kafka returns NOT_COORDINATOR for a full disk and
-/// COORDINATOR_NOT_AVAILABLE for too few replicas in sync: librdkafka then searches the coordinator,
-/// sends no heartbeats meanwhile, and may lose its partitions.
+/// The error code for a client whose records were refused. Clients retry
+/// COORDINATOR_LOAD_IN_PROGRESS and stay connected to the coordinator. Apache Kafka returns
+/// NOT_COORDINATOR for a full disk and COORDINATOR_NOT_AVAILABLE for too few replicas in sync:
+/// librdkafka then searches the coordinator, sends no heartbeats meanwhile, and may lose its
+/// partitions.
 pub(super) fn client_error(fault: &PartitionFault) -> ErrorCode {
     match fault {
         PartitionFault::NotEnoughReplicas

@@ -137,7 +137,8 @@ impl LeaderConnections {
     }
 }
 
-/// Appends a batch once with `acks=all`, and returns its last offset when it is committed in `epoch`.
+/// Appends a batch once with `acks=all`, and returns its last offset when it is committed in
+/// `epoch`.
 pub async fn append_locally(
     partition: Arc<Partition>,
     epoch: LeaderEpoch,

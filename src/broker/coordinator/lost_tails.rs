@@ -1,8 +1,8 @@
-//! Lowers committed offsets that lie beyond a lost tail of their partition. New records get the offsets
-//! of the lost ones, so the group would skip them.
+//! Lowers committed offsets that lie beyond a lost tail of their partition. New records get the
+//! offsets of the lost ones, so the group would skip them.
 //!
-//! An offset that was stored before an unclean election is lowered whenever it is fetched, to the end
-//! of the records that have survived. For a later commit, this file finds that end, and
+//! An offset that was stored before an unclean election is lowered whenever it is fetched, to the
+//! end of the records that have survived. For a later commit, this file finds that end, and
 //! `group/lost_offsets.rs` decides whether the commit is lowered too.
 //!
 //! An unclean election does not prove that records were lost. So nothing is refused here, and if no

@@ -94,7 +94,8 @@ impl MarkerWriter {
         }
     }
 
-    /// Makes one attempt, and returns the partitions that still need the marker. Deleted ones do not.
+    /// Makes one attempt, and returns the partitions that still need the marker. Deleted ones do
+    /// not.
     async fn write_all(
         &self,
         marker: Marker,

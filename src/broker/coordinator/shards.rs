@@ -76,7 +76,8 @@ pub struct Shard<M: Hosted> {
 }
 
 /// Changes that the next state machine must apply before it accepts requests. A state machine is
-/// published under this lock, so each change reaches either the running state machine or its loader.
+/// published under this lock, so each change reaches either the running state machine or its
+/// loader.
 type MissedChanges<M> = Arc<Mutex<Vec<<M as Machine>::Event>>>;
 
 pub(super) enum ShardState<M: Hosted> {
@@ -169,8 +170,8 @@ impl<M: Hosted> Shard<M> {
         }
     }
 
-    /// Returns the running state machine, which must apply this change now. If none runs, the change
-    /// is left to the next one.
+    /// Returns the running state machine, which must apply this change now. If none runs, the
+    /// change is left to the next one.
     fn running_machine_or_defer(&self, change: &M::Event) -> Option<Handle<M>> {
         let mut missed = self.missed_changes.lock();
         if let ShardState::Running { handle, .. } = &*self.machine.borrow()
@@ -277,8 +278,8 @@ impl<M: Hosted> Shards<M> {
         Ok(replies)
     }
 
-    /// Returns the responses of the state machines that run and respond in time, and the number of the
-    /// others. This starts no state machine.
+    /// Returns the responses of the state machines that run and respond in time, and the number of
+    /// the others. This starts no state machine.
     pub(super) async fn send_to_running<A: Request<M> + Clone>(
         &self,
         request: &A,
@@ -306,8 +307,8 @@ impl<M: Hosted> Shards<M> {
         partition.is_some_and(|it| it.leader_and_isr().leader == self.node && has_records(&it))
     }
 
-    /// Applies a change to all state machines before they handle any later request. As in Kafka, the
-    /// caller continues if that takes too long.
+    /// Applies a change to all state machines before they handle any later request. As in Kafka,
+    /// the caller continues if that takes too long.
     pub(super) async fn change_all(&self, change: &M::Event) {
         let partitions: Vec<_> = self.shards.lock().keys().copied().collect();
         let changes = partitions.iter().map(|it| self.change_shard(*it, change));

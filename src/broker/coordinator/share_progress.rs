@@ -1,5 +1,6 @@
-//! How far share groups have come in their partitions. The share coordinators have the start offsets
-//! and the numbers of finished records above them, and the leaders have the high watermarks.
+//! How far share groups have come in their partitions. The share coordinators have the start
+//! offsets and the numbers of finished records above them, and the leaders have the high
+//! watermarks.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;

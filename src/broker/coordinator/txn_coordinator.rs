@@ -325,7 +325,8 @@ impl TxnCoordinator {
             .collect()
     }
 
-    /// Whether some transactions of this node cannot be served yet, since their partition is loading.
+    /// Whether some transactions of this node cannot be served yet, since their partition is
+    /// loading.
     pub fn is_loading(&self) -> bool {
         self.shards.is_loading()
     }

@@ -59,8 +59,8 @@ impl QuorumView {
         self.shared.kafka_voters.log_end.subscribe()
     }
 
-    /// Like [`Self::fetch`] for a voter that runs Apache Kafka, and counts the records before `offset`
-    /// as acknowledged. Returns `None` unless this node leads in `epoch`.
+    /// Like [`Self::fetch`] for a voter that runs Apache Kafka, and counts the records before
+    /// `offset` as acknowledged. Returns `None` unless this node leads in `epoch`.
     pub fn fetch_as_voter(
         &self,
         voter: NodeId,
@@ -131,7 +131,8 @@ impl QuorumView {
         Ok(diverges.then_some(FetchedLog::Diverging { epoch, end_offset }))
     }
 
-    /// Describes the Raft log at an offset for a controller that fetches. This may wait for the disk.
+    /// Describes the Raft log at an offset for a controller that fetches. This may wait for the
+    /// disk.
     pub fn describe_log_at(&self, offset: i64) -> Bytes {
         let index = self.shared.log.lock().index_of_offset(offset);
         let origin = self.shared.voter_state.lock().origin();

@@ -1,5 +1,5 @@
-//! The voters that run Apache Kafka while a cluster moves from or to it, and how far they have fetched
-//! the log of this leader. In a quorum without such voters, the tables stay empty.
+//! The voters that run Apache Kafka while a cluster moves from or to it, and how far they have
+//! fetched the log of this leader. In a quorum without such voters, the tables stay empty.
 //!
 //! The path of requests to a voter of Apache Kafka:
 //!
@@ -34,7 +34,8 @@ pub(super) struct KafkaVoters {
     pub(super) log_end: watch::Sender<i64>,
 }
 
-/// A fetch that continues the log of the leader of `epoch`. Its sender has synced all earlier records.
+/// A fetch that continues the log of the leader of `epoch`. Its sender has synced all earlier
+/// records.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct VoterFetch {
     pub(super) epoch: i32,

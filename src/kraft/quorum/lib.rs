@@ -1,7 +1,8 @@
-//! The metadata quorum: the replicated log of metadata records and the metadata image built from it.
+//! The metadata quorum: the replicated log of metadata records and the metadata image built from
+//! it.
 //!
-//! The Raft log is Kafka's own `__cluster_metadata-0`; each record batch is one Raft entry. openraft
-//! decides what is committed. Only `raft/` calls it, and its types stay in this directory.
+//! The Raft log is Kafka's own `__cluster_metadata-0`; each record batch is one Raft entry.
+//! openraft decides what is committed. Only `raft/` calls it, and its types stay in this directory.
 //!
 //! - `settings`: the configuration
 //! - `fault`: the errors that stop the quorum

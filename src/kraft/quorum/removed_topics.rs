@@ -17,8 +17,8 @@ use barnabas_protocol::records::record::Records;
 const LOGGER: &str = "barnabas::quorum::removed_topics";
 
 impl QuorumView {
-    /// The topics of the RemoveTopicRecords before the committed offset `end_offset`, as far as this
-    /// node still has them. This reads the whole log, and waits for the disk.
+    /// The topics of the RemoveTopicRecords before the committed offset `end_offset`, as far as
+    /// this node still has them. This reads the whole log, and waits for the disk.
     pub fn removed_topics(&self, end_offset: i64) -> HashSet<TopicId> {
         let mut removed = HashSet::new();
         let add = |batch: &Batch<'_>| {

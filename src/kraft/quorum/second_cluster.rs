@@ -5,13 +5,13 @@
 //! request alone proves nothing: cluster ids are copied from examples, and addresses are reused or
 //! mistyped. All of this must hold:
 //!
-//! 1. The sender leads a quorum that has this node id among its voters. Like every message of voters,
-//!    its request has passed the login and the ACLs of the controller listener.
+//! 1. The sender leads a quorum that has this node id among its voters. Like every message of
+//!    voters, its request has passed the login and the ACLs of the controller listener.
 //! 2. This node has always been the only voter of its log.
 //! 3. The cluster ids are equal, or this node has made its id up.
 //! 4. The voter has registered in that cluster with a listener that this node has now.
-//! 5. This log began after that cluster did, and after the voter last acknowledged an append. So the
-//!    two are not known to have run at the same time. Each side measures on its own clock.
+//! 5. This log began after that cluster did, and after the voter last acknowledged an append. So
+//!    the two are not known to have run at the same time. Each side measures on its own clock.
 //!
 //! The file `second-cluster` then prevents every start until an operator has decided.
 //!

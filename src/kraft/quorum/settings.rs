@@ -90,7 +90,8 @@ pub struct Timeouts {
 }
 
 impl Timeouts {
-    /// The time in which a silent leader is normally noticed and replaced, and its successor is found.
+    /// The time in which a silent leader is normally noticed and replaced, and its successor is
+    /// found.
     pub(super) fn failover(self) -> Duration {
         self.fetch + self.election + self.election_backoff_max + self.request
     }
@@ -146,7 +147,8 @@ impl Settings {
         format!("raft-client-{}", self.node_id)
     }
 
-    /// The listeners that the log should have for this node, or none if the `recorded` ones will do.
+    /// The listeners that the log should have for this node, or none if the `recorded` ones will
+    /// do.
     pub(super) fn endpoints_to_record(&self, recorded: &[VoterEndpoint]) -> Vec<VoterEndpoint> {
         let name = self.connector.listener_name();
         let configured = self.voter_addresses.get(&self.node_id);

@@ -288,8 +288,8 @@ impl Shared {
             written?;
         }
         self.cleaning_due.notify_one();
-        // Start a new segment after each snapshot, so that a restart never reads batches that an older
-        // snapshot already covers.
+        // Start a new segment after each snapshot, so that a restart never reads batches that an
+        // older snapshot already covers.
         self.log.lock().roll_before_next_append();
         Ok(true)
     }

@@ -59,7 +59,8 @@ impl History {
         batches.flat_map(|(bytes, _)| bytes).copied().collect()
     }
 
-    /// Writes the files of Apache Kafka, with a snapshot of some batches and without the `deleted` ones.
+    /// Writes the files of Apache Kafka, with a snapshot of some batches and without the `deleted`
+    /// ones.
     fn write(&self, data_dir: &Path, deleted: usize, in_snapshot: usize) {
         let dir = data_dir.join(PARTITION_DIR);
         let voters = [1, 2, 3].map(NodeId);
@@ -87,8 +88,9 @@ impl History {
     }
 }
 
-/// Writes three copies of one log, and returns how many of its batches are committed. Two copies have
-/// these. The third may be shorter, and may end with batches of a leader that has committed nothing.
+/// Writes three copies of one log, and returns how many of its batches are committed. Two copies
+/// have these. The third may be shorter, and may end with batches of a leader that has committed
+/// nothing.
 fn write_copies(dir: &Path, random: &mut TestRng) -> usize {
     let mut whole = History::default();
     for (number, epoch) in [[1; 8], [3; 8], [5; 8]].concat().into_iter().enumerate() {
@@ -114,7 +116,8 @@ fn write_copies(dir: &Path, random: &mut TestRng) -> usize {
     committed
 }
 
-/// Commits a record, and checks that every running voter then has the committed options and no others.
+/// Commits a record, and checks that every running voter then has the committed options and no
+/// others.
 async fn check_voters(voters: &LocalTransport, committed: usize) -> i32 {
     let (quorum, leader, epoch) = voters.wait_for_leader().await;
     append_option(&quorum, epoch, 0).await;

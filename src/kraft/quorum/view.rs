@@ -124,8 +124,8 @@ impl QuorumView {
         self.shared.leadership.subscribe()
     }
 
-    /// Whether this node has a working leader. [`Self::leadership`] of a voter keeps the last leader
-    /// until another one is elected.
+    /// Whether this node has a working leader. [`Self::leadership`] of a voter keeps the last
+    /// leader until another one is elected.
     pub fn leader_contact(&self) -> LeaderContact {
         if self.shared.leadership.borrow().leader == Some(self.shared.settings.node_id) {
             return LeaderContact::Current;
@@ -258,7 +258,8 @@ impl QuorumView {
         *self.shared.counts()
     }
 
-    /// The role of this node and the end of its log, or the high watermark while a write takes long.
+    /// The role of this node and the end of its log, or the high watermark while a write takes
+    /// long.
     pub fn position(&self) -> QuorumPosition {
         let leadership = *self.shared.leadership.borrow();
         let own = self.shared.settings.node_id;
@@ -280,8 +281,8 @@ impl QuorumView {
         }
     }
 
-    /// The state of the quorum for a DescribeQuorum response; `None` unless this node leads. This may
-    /// wait for the disk.
+    /// The state of the quorum for a DescribeQuorum response; `None` unless this node leads. This
+    /// may wait for the disk.
     pub fn describe(&self) -> Option<QuorumDescription> {
         let leadership = *self.shared.leadership.borrow();
         let this_node = self.shared.settings.node_id;

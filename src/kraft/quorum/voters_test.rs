@@ -243,8 +243,8 @@ fn header() -> RequestHeader {
 }
 
 impl LocalTransport {
-    /// Starts voter 1 and waits until it takes part. The others respond to pre-votes with this epoch
-    /// and a log of epoch 1 with this end.
+    /// Starts voter 1 and waits until it takes part. The others respond to pre-votes with this
+    /// epoch and a log of epoch 1 with this end.
     pub(super) async fn start_first_voter(&self, dir: &Path, epoch: i32, end_offset: i64) {
         *self.stand_in.lock() = Some(PreVoteResponse {
             epoch,

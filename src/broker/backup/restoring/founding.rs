@@ -1,5 +1,6 @@
 //! Prepares the first controller of a restored cluster. The store changes only after all packs were
-//! read, and the node starts only after the last step, so each failure can be followed by another attempt.
+//! read, and the node starts only after the last step, so each failure can be followed by another
+//! attempt.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -218,8 +219,8 @@ fn unused_segments(cut: &Cut, catalog: &Catalog) -> Vec<RemoteLogSegmentMetadata
     records.collect()
 }
 
-/// Returns the data directories, that of the metadata first. Fails if one has anything but the remains
-/// of a restore.
+/// Returns the data directories, that of the metadata first. Fails if one has anything but the
+/// remains of a restore.
 pub fn check_directories(config: &BrokerConfig) -> Result<Vec<PathBuf>, Fault> {
     let of_logs = config
         .data_dirs()
@@ -248,7 +249,8 @@ pub fn check_directories(config: &BrokerConfig) -> Result<Vec<PathBuf>, Fault> {
     Ok(dirs)
 }
 
-/// Marks a directory, and removes what an earlier attempt has left. The lock keeps a second command out.
+/// Marks a directory, and removes what an earlier attempt has left. The lock keeps a second command
+/// out.
 fn claim(dir: &Path) -> Result<FileLock, Fault> {
     let claim = || {
         Disk.create_dir_all(dir)?;

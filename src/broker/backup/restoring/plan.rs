@@ -88,8 +88,9 @@ impl Layout {
                 .any(|it| it.to_string() == option.resource_name)
     }
 
-    /// The image with which the cluster of a founding cut begins. No partition has a leader, and only its
-    /// first replica counts as in sync, so no producer waits for a broker that still loads.
+    /// The image with which the cluster of a founding cut begins. No partition has a leader, and
+    /// only its first replica counts as in sync, so no producer waits for a broker that still
+    /// loads.
     pub(super) fn image(
         &self,
         cut: &Cut,

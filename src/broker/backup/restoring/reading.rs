@@ -1,5 +1,5 @@
-//! Checks and downloads the records of some logs in a cut. Whole objects are read, several at a time, so
-//! the requests do not grow with the partitions.
+//! Checks and downloads the records of some logs in a cut. Whole objects are read, several at a
+//! time, so the requests do not grow with the partitions.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -167,7 +167,8 @@ impl<'a> Selection<'a> {
             let mut offset = log.log_start;
             let epochs = log.epochs();
             for segment in log.segments() {
-                // After an unclean election, a segment may go on with records that the log has replaced.
+                // After an unclean election, a segment may go on with records that the log has
+                // replaced.
                 let end = segment
                     .agreed_end(&epochs)
                     .unwrap_or(offset)

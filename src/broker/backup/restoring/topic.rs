@@ -1,5 +1,6 @@
-//! Appends saved batches to a new topic of a running cluster, with their offsets. The command sends them
-//! to the leaders. A leader skips what it has, so each request can be repeated, and so can the command.
+//! Appends saved batches to a new topic of a running cluster, with their offsets. The command sends
+//! them to the leaders. A leader skips what it has, so each request can be repeated, and so can the
+//! command.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -1,8 +1,8 @@
 //! Decides whether batches from which the cleaner has removed records may continue a copy.
 //!
-//! Two things must not happen. If the copy has a value, and the cleaner has removed its tombstone, the
-//! deleted key would be back. And if the cleaner has removed a value for a newer one beyond the cut,
-//! the key would be missing.
+//! Two things must not happen. If the copy has a value, and the cleaner has removed its tombstone,
+//! the deleted key would be back. And if the cleaner has removed a value for a newer one beyond the
+//! cut, the key would be missing.
 
 use super::messages::Position;
 use crate::cut::LogCopy;

@@ -181,7 +181,8 @@ impl Copier<'_> {
         // packs alive.
         whole.sort_by_key(|(_, log)| (log.renewal.is_empty(), log.copy.tail.since_ms));
         for (source, log) in whole {
-            // A renewal that fails keeps its progress, or each round would upload the same batches again.
+            // A renewal that fails keeps its progress, or each round would upload the same batches
+            // again.
             let result = self.renew(&source, log).await;
             if let Err(fault @ Fault::Batch(_)) = &result {
                 self.backup.report_damage(log, fault);

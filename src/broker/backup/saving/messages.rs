@@ -1,4 +1,5 @@
-//! What the coordinator and the brokers exchange. A request is the number of its step, and then its body.
+//! What the coordinator and the brokers exchange. A request is the number of its step, and then its
+//! body.
 
 use crate::cut::{CutId, Pack, SavedLog};
 use barnabas_base::{TopicId, Uuid};

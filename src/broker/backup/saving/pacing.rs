@@ -1,5 +1,5 @@
-//! Spreads the new batches of a round over a part of the interval. In one burst, they would take the
-//! processors and the network from the requests of clients.
+//! Spreads the new batches of a round over a part of the interval. In one burst, they would take
+//! the processors and the network from the requests of clients.
 //!
 //! Each byte has a time at which it is due, so uploads that are late never wait. A backup that is
 //! behind uploads at full speed, and so do renewals and a single node that stops.

@@ -316,7 +316,8 @@ mod tests {
         batch.build().unwrap()
     }
 
-    /// The batches for all letters, as the offsets in their headers and the lengths of their values.
+    /// The batches for all letters, as the offsets in their headers and the lengths of their
+    /// values.
     fn all_batches(
         mut letters: Letters,
         log: &[u8],

@@ -121,8 +121,8 @@ impl DeadLetterWriter {
         }
     }
 
-    /// Writes a letter for each offset in ascending ranges. Succeeds without any if the group has no
-    /// dead-letter topic, or if the topic of the records is deleted.
+    /// Writes a letter for each offset in ascending ranges. Succeeds without any if the group has
+    /// no dead-letter topic, or if the topic of the records is deleted.
     pub async fn write(
         &self,
         key: &SharePartitionKey,

@@ -44,8 +44,8 @@ fn replay_like_kafka(records: &[&GroupRecord], how: &str) {
     }
 }
 
-/// Kafka checks the records of share groups and streams groups like those of consumer groups, except for the owners of
-/// partitions.
+/// Kafka checks the records of share groups and streams groups like those of consumer groups,
+/// except for the owners of partitions.
 fn as_consumer_record(record: &GroupRecord) -> GroupRecord {
     fn blank<T: Default, U>(value: Option<U>) -> Option<T> {
         value.map(|_| T::default())

@@ -1,9 +1,9 @@
 //! Decides whether an offset commit refers to records that were lost in an unclean election.
 //! `docs/internals/crashes.md` has an example.
 //!
-//! New records get the offsets of lost ones. A commit beyond the surviving records is therefore either a
-//! position in the new records, which is valid, or one in the lost records, from which the group would
-//! skip new ones. It counts as lost in these cases:
+//! New records get the offsets of lost ones. A commit beyond the surviving records is therefore
+//! either a position in the new records, which is valid, or one in the lost records, from which the
+//! group would skip new ones. It counts as lost in these cases:
 //!
 //! | the commit | which commits are lowered |
 //! |---|---|
@@ -15,8 +15,9 @@
 //! and the member has not fetched that offset since the election. A client without a membership
 //! never counts as ahead, because its commit looks like a reset by an operator.
 //!
-//! Such a commit is stored as one from before the election, so `lost_tails` lowers it whenever it is
-//! fetched. If the judgment is wrong, the next commit replaces it, and at worst records are read twice.
+//! Such a commit is stored as one from before the election, so `lost_tails` lowers it whenever it
+//! is fetched. If the judgment is wrong, the next commit replaces it, and at worst records are read
+//! twice.
 
 use std::sync::Arc;
 
@@ -60,8 +61,8 @@ enum Verdict {
 }
 
 impl GroupMachine {
-    /// Marks the offsets of a request that lie in lost records, and rebalances a classic group whose
-    /// member has not noticed the loss. The caller passes the result to [`Self::remember`].
+    /// Marks the offsets of a request that lie in lost records, and rebalances a classic group
+    /// whose member has not noticed the loss. The caller passes the result to [`Self::remember`].
     pub(super) fn lower_commits_of_lost_records(
         &mut self,
         ctx: &mut EventContext,
@@ -240,11 +241,11 @@ fn judge(
         return Verdict::Valid;
     };
     let is_lost = match committer {
-        // Even a lower offset can skip new records: a client whose position is out of range resets it
-        // to the end of the log. KafkaJS commits a negative offset for that.
+        // Even a lower offset can skip new records: a client whose position is out of range resets
+        // it to the end of the log. KafkaJS commits a negative offset for that.
         Committer::ClassicMember => true,
-        // The clients of these groups check leader epochs, so a lower offset shows that they have gone
-        // back to the first new record.
+        // The clients of these groups check leader epochs, so a lower offset shows that they have
+        // gone back to the first new record.
         Committer::OtherMember => is_first_or_repeated && offset >= stored.offset,
         Committer::Outsider => false,
     };

@@ -1,4 +1,5 @@
-//! Tests of commits after an unclean election that has kept the offsets below 10 of the partition `t-0`.
+//! Tests of commits after an unclean election that has kept the offsets below 10 of the partition
+//! `t-0`.
 
 use std::sync::Arc;
 

@@ -253,8 +253,8 @@ impl GroupMachine {
         self.timers.set(deadline, ctx.now.instant + timeout);
     }
 
-    /// Fails if one of the records is too large for `__consumer_offsets`, or all of them for the free
-    /// memory. The caller must not have applied any of them.
+    /// Fails if one of the records is too large for `__consumer_offsets`, or all of them for the
+    /// free memory. The caller must not have applied any of them.
     pub(super) fn check_size(&self, records: &[GroupRecord]) -> Result<(), Refusal> {
         if !records.is_empty() && !(self.settings.has_memory_for)(records) {
             return Err(ErrorCode::CoordinatorNotAvailable.into());

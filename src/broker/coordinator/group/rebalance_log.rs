@@ -156,7 +156,8 @@ impl GroupMachine {
         });
     }
 
-    /// Logs what the records of a heartbeat or a join do to a consumer group, once they are appended.
+    /// Logs what the records of a heartbeat or a join do to a consumer group, once they are
+    /// appended.
     pub(super) fn log_member_update(
         &mut self,
         ctx: &mut EventContext,

@@ -518,8 +518,8 @@ mod tests {
 
     use super::*;
 
-    /// Records encoded by Kafka 4.1.2, and those of share and streams groups by 4.4.0. Each line has the class,
-    /// record type, version and the bytes in hex.
+    /// Records encoded by Kafka 4.1.2, and those of share and streams groups by 4.4.0. Each line
+    /// has the class, record type, version and the bytes in hex.
     const SAMPLES: &str = include_str!("testdata/records.txt");
 
     fn unhex(line: &str) -> Vec<u8> {

@@ -1,5 +1,5 @@
-//! The values of the records of streams groups. A topology and a target assignment are stored in the
-//! layouts of their messages.
+//! The values of the records of streams groups. A topology and a target assignment are stored in
+//! the layouts of their messages.
 
 use std::sync::Arc;
 

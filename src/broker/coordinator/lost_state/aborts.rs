@@ -14,7 +14,8 @@ const LOGGER: &str = "barnabas::coordinator::lost_state::aborts";
 
 impl MarkerWriter {
     /// Aborts the open transaction of an earlier epoch, and returns whether there was one. The
-    /// coordinator must have begun the transaction of `producer`, and so have ended all earlier ones.
+    /// coordinator must have begun the transaction of `producer`, and so have ended all earlier
+    /// ones.
     pub async fn abort_earlier(
         &self,
         partition: &Arc<Partition>,

@@ -1,12 +1,13 @@
 //! Keeps a producer with transaction version 1 from continuing a transaction that it has aborted.
 //!
-//! If a coordinator has lost the addition of a partition, and that partition is offline during the abort,
-//! it gets no marker. The producer's next transaction has the same epoch, so it would commit the aborted
-//! records there. The abort itself must not wait, because usually nothing is lost and the offline
-//! partitions are unrelated.
+//! If a coordinator has lost the addition of a partition, and that partition is offline during the
+//! abort, it gets no marker. The producer's next transaction has the same epoch, so it would commit
+//! the aborted records there. The abort itself must not wait, because usually nothing is lost and
+//! the offline partitions are unrelated.
 //!
-//! A producer adds a partition before it writes to it. So each partition is checked when it is first
-//! added after such an abort. An open transaction there proves the loss, and the producer is fenced.
+//! A producer adds a partition before it writes to it. So each partition is checked when it is
+//! first added after such an abort. An open transaction there proves the loss, and the producer is
+//! fenced.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -60,8 +61,9 @@ impl PartialAborts {
 }
 
 impl TxnCoordinator {
-    /// Fences a producer that adds a partition in which its aborted transaction is still open. While the
-    /// leader of such a partition is away, the producer has to retry, as it would for its records.
+    /// Fences a producer that adds a partition in which its aborted transaction is still open.
+    /// While the leader of such a partition is away, the producer has to retry, as it would for its
+    /// records.
     pub(crate) async fn check_partial_abort(
         &self,
         request: &AddPartitions,

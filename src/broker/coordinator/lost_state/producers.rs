@@ -2,8 +2,8 @@
 //! producer. Before that producer starts or ends a transaction, the logs of all partitions are
 //! searched for what is missing.
 //!
-//! An election proves no loss, so nothing here waits for a partition that is offline, and no step does
-//! harm if the coordinator has lost nothing.
+//! An election proves no loss, so nothing here waits for a partition that is offline, and no step
+//! does harm if the coordinator has lost nothing.
 
 use std::sync::Arc;
 
@@ -32,8 +32,8 @@ struct DoubtfulState {
 }
 
 impl TxnCoordinator {
-    /// Lets InitProducerId give out a higher epoch than any log has. If not all logs can be asked, a
-    /// new producer gets a new producer id, which no log can have.
+    /// Lets InitProducerId give out a higher epoch than any log has. If not all logs can be asked,
+    /// a new producer gets a new producer id, which no log can have.
     pub async fn skip_lost_epochs(
         &self,
         id: Arc<str>,
@@ -66,8 +66,8 @@ impl TxnCoordinator {
         last_loss_of(&(self.markers().leaders.image)(), id).is_some()
     }
 
-    /// Lets the end of a transaction reach the partitions whose addition to it was lost, as far as they
-    /// are online.
+    /// Lets the end of a transaction reach the partitions whose addition to it was lost, as far as
+    /// they are online.
     pub async fn add_lost_partitions(&self, end: EndTransaction) -> Result<(), ErrorCode> {
         let id = end.transactional_id;
         let producer = end.producer;

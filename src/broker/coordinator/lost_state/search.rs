@@ -49,8 +49,8 @@ impl Search {
         self.findings.values().flat_map(|it| &it.open)
     }
 
-    /// Whether the leader of a partition has an open transaction with this epoch; `None` if no leader
-    /// has responded.
+    /// Whether the leader of a partition has an open transaction with this epoch; `None` if no
+    /// leader has responded.
     pub(super) fn is_open_at_leader(&self, name: &TopicPartition, epoch: i16) -> Option<bool> {
         let Some(partition) = self.image.partition(&name.topic, name.partition) else {
             return Some(false);

@@ -1,5 +1,5 @@
-//! The share coordinator of this node (`ShareCoordinatorService`). Each share partition belongs to a
-//! partition of `__share_group_state`, whose share partitions are one state machine.
+//! The share coordinator of this node (`ShareCoordinatorService`). Each share partition belongs to
+//! a partition of `__share_group_state`, whose share partitions are one state machine.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -160,7 +160,8 @@ impl ShareCoordinator {
         self.shards.apply_metadata_change(image, changes);
     }
 
-    /// Deletes the states in deleted topics. A topic id is never used again, so nothing waits for that.
+    /// Deletes the states in deleted topics. A topic id is never used again, so nothing waits for
+    /// that.
     pub fn remove_topics(self: &Arc<Self>, removed: &BTreeMap<TopicId, Arc<str>>) {
         if self.shards.shards.lock().is_empty() {
             return;

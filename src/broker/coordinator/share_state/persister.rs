@@ -36,7 +36,8 @@ const RETRY_DELAY_MAX: Duration = Duration::from_millis(250);
 /// Asks the controller to create `__share_group_state`, and logs a failure.
 pub type TopicCreator = Box<dyn Fn() -> BoxFuture<'static, ()> + Send + Sync>;
 
-/// Sends requests to the coordinators of share partitions. Results are in the order of the requests.
+/// Sends requests to the coordinators of share partitions. Results are in the order of the
+/// requests.
 pub struct Persister {
     coordinator: Arc<ShareCoordinator>,
     brokers: Arc<LeaderConnections>,

@@ -100,8 +100,8 @@ pub struct StoredState {
     pub batches: Vec<StateBatch>,
 }
 
-/// Merges ranges into the state of a share partition. Where ranges overlap, the higher delivery count
-/// wins, and then the higher state. The start offset never falls.
+/// Merges ranges into the state of a share partition. Where ranges overlap, the higher delivery
+/// count wins, and then the higher state. The start offset never falls.
 #[derive(Clone, Debug, PartialEq)]
 pub struct WriteState {
     pub key: SharePartitionKey,

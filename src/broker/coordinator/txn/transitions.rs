@@ -203,7 +203,8 @@ impl TxnMetadata {
         next
     }
 
-    /// Skips the epochs that were given out in records that are lost; `None` if `logged` shows no loss.
+    /// Skips the epochs that were given out in records that are lost; `None` if `logged` shows no
+    /// loss.
     pub(super) fn raised_above(
         &self,
         logged: ProducerEpoch,

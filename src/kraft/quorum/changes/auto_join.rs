@@ -1,8 +1,8 @@
 //! A controller that adds itself to the voters (`controller.quorum.auto.join.enable`).
 //!
-//! It sends the requests that an operator would send, so the leader applies all its checks. It joins
-//! once in the life of its process: a voter that the operator removes stays an observer until its next
-//! start.
+//! It sends the requests that an operator would send, so the leader applies all its checks. It
+//! joins once in the life of its process: a voter that the operator removes stays an observer until
+//! its next start.
 
 use std::time::Duration;
 

@@ -1,7 +1,7 @@
 //! Changes of the voters at run time (KIP-853).
 //!
-//! A change adds, removes or moves one voter, so any majority before it meets any majority after it.
-//! It is one record, which takes effect when it is appended, and the next change waits for its
+//! A change adds, removes or moves one voter, so any majority before it meets any majority after
+//! it. It is one record, which takes effect when it is appended, and the next change waits for its
 //! commit. A crash therefore leaves nothing to finish. The record passes through the controller,
 //! which must know the offset of every record.
 //!

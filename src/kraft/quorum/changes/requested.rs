@@ -28,8 +28,8 @@ pub enum ChangeOutcome {
 }
 
 impl QuorumView {
-    /// Executes a change. `commit` passes its record through the active controller. A node that does
-    /// not lead returns NOT_LEADER_OR_FOLLOWER.
+    /// Executes a change. `commit` passes its record through the active controller. A node that
+    /// does not lead returns NOT_LEADER_OR_FOLLOWER.
     pub async fn change_voters<F: Future<Output = Result<(), Refusal>>>(
         &self,
         change: &VoterChange,

@@ -1,5 +1,5 @@
-//! The decisions of a voter about elections: a state machine without I/O, which gets the time and the
-//! jitter as arguments. `raft::elections` reports events to it and performs its actions.
+//! The decisions of a voter about elections: a state machine without I/O, which gets the time and
+//! the jitter as arguments. `raft::elections` reports events to it and performs its actions.
 //!
 //! - `role`: follower, candidate or leader; the responses to pre-votes
 //! - `campaign`: the pre-votes and elections of a voter without a leader

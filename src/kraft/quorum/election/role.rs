@@ -9,8 +9,8 @@
 //!                            a request of a later leader arrives
 //! ```
 //!
-//! A controller that is not among the voters is `Observing`: it responds like a follower, because it
-//! may have been added by a record that it lacks, but never stands for election.
+//! A controller that is not among the voters is `Observing`: it responds like a follower, because
+//! it may have been added by a record that it lacks, but never stands for election.
 //!
 //! A voter that is in contact with a leader refuses pre-votes, so a returning voter causes no
 //! election. A voter that may have lost records learns from its pre-votes when it may take part.
@@ -118,7 +118,8 @@ impl VoterRole {
         self.has_contact_changed = true;
     }
 
-    /// Ends the leadership of this voter by entering the epoch after `epoch`, unless it leads in a later one.
+    /// Ends the leadership of this voter by entering the epoch after `epoch`, unless it leads in a
+    /// later one.
     pub(crate) fn order_resignation(&mut self, epoch: i32, cause: ResignationCause) {
         self.ordered_resignation = Some(ElectionAction::Resign { epoch, cause });
     }

@@ -2,9 +2,10 @@
 //! a voter, after it has missed a change of the voters, and while its leader runs Apache Kafka.
 //!
 //! Fetched batches reach openraft as appends of the leader, so the controller has one log in every
-//! role, and can become a voter at any time. A leader of Barnabas returns only committed batches. One
-//! of Apache Kafka returns all, and takes the next fetch as their acknowledgement. So a fetch goes
-//! beyond the committed records only after openraft has accepted and synced the batches of that leader.
+//! role, and can become a voter at any time. A leader of Barnabas returns only committed batches.
+//! One of Apache Kafka returns all, and takes the next fetch as their acknowledgement. So a fetch
+//! goes beyond the committed records only after openraft has accepted and synced the batches of
+//! that leader.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -40,7 +40,8 @@ use barnabas_state_machine::journal::{CommitFuture, Journal, LeadershipLost, Not
 /// The batch size from which on no further append is added to a batch
 /// (KafkaRaftClient.MAX_BATCH_SIZE_BYTES).
 const BATCH_BYTES: usize = 8 << 20;
-/// The largest append. A batch that does not fit into a request to other voters would block the log.
+/// The largest append. A batch that does not fit into a request to other voters would block the
+/// log.
 const APPEND_BYTES_MAX: usize = 48 << 20;
 
 /// The queue of appends that are not yet proposed to openraft. It accepts appends only while this

@@ -1,9 +1,9 @@
 //! Finds the batches that another voter names in this log.
 //!
 //! A Raft index counts batches, and Apache Kafka stores no such count. So voters that start on its
-//! directories, each with another log start, give the same batch different indexes. The leader epoch
-//! and the end offset identify a batch in every copy, and only these are compared. Every log id that
-//! reaches openraft has the index of this log.
+//! directories, each with another log start, give the same batch different indexes. The leader
+//! epoch and the end offset identify a batch in every copy, and only these are compared. Every log
+//! id that reaches openraft has the index of this log.
 
 use super::entry::{EntryId, log_id};
 use crate::rpc::wire::EntryPosition;

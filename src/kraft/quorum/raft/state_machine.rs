@@ -242,7 +242,8 @@ impl SnapshotWriter {
         Ok(newest.unwrap_or_else(none))
     }
 
-    /// Writes the snapshot on this thread, unless a metadata transaction is open or the disk is full.
+    /// Writes the snapshot on this thread, unless a metadata transaction is open or the disk is
+    /// full.
     fn write_now(&self) -> Result<(), Fault> {
         self.image.as_ref().map_or(Ok(()), |image| {
             let header = self.snapshot_header(image.features.metadata_version());

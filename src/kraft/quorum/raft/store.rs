@@ -1,9 +1,11 @@
 //! The log storage for openraft: entries and the vote.
 //!
-//! - An appended entry is readable when `append` returns; the flusher runs its callback after the sync.
+//! - An appended entry is readable when `append` returns; the flusher runs its callback after the
+//!   sync.
 //! - `save_vote` syncs the log, then writes and syncs the vote, before it returns.
-//! - After a restart, the vote of an elected leader for itself counts as uncommitted. Otherwise openraft
-//!   would lead on in the same term without a LeaderChange batch. The next election uses the next term.
+//! - After a restart, the vote of an elected leader for itself counts as uncommitted. Otherwise
+//!   openraft would lead on in the same term without a LeaderChange batch. The next election uses
+//!   the next term.
 //! - Every storage error is final: it stops the quorum and with it the node.
 
 use std::fmt::Debug;

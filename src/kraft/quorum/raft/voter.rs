@@ -1,6 +1,8 @@
-//! Runs the quorum on a controller: starts openraft, publishes who leads, and requests snapshots and purges.
+//! Runs the quorum on a controller: starts openraft, publishes who leads, and requests snapshots
+//! and purges.
 //!
-//! Never hold a `borrow()` of openraft's metrics across an await, because openraft would wait for it.
+//! Never hold a `borrow()` of openraft's metrics across an await, because openraft would wait for
+//! it.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -52,7 +54,8 @@ pub(crate) struct RunningVoter {
 }
 
 impl RunningVoter {
-    /// The candidate that this voter has voted for, or the leader that it has accepted, in its epoch.
+    /// The candidate that this voter has voted for, or the leader that it has accepted, in its
+    /// epoch.
     pub(crate) fn vote(&self) -> Option<NodeId> {
         let vote = self.raft.metrics().borrow().vote;
         vote.leader_id.voted_for.map(NodeId)

@@ -347,7 +347,8 @@ impl VoterRequests<'_> {
         Ok(append)
     }
 
-    /// Removes the batches before the log start, and returns the place after which the others begin.
+    /// Removes the batches before the log start, and returns the place after which the others
+    /// begin.
     fn place_of_first_batch(
         &self,
         request: &AppendBatchesRequest,

@@ -121,7 +121,8 @@ impl Rebuild<'_> {
     }
 }
 
-/// Writes the log of the first controller of a restored cluster, whose counters have jumped already.
+/// Writes the log of the first controller of a restored cluster, whose counters have jumped
+/// already.
 pub fn found_quorum(
     disk: Disk,
     dir: (&Path, DirectoryId),

@@ -1,6 +1,6 @@
 //! Splits a large request of the leader, such as a snapshot, into fragments. Each fragment gets a
-//! response, so both voters stay in contact however slow the link is, and a transfer continues where
-//! a lost connection has ended it.
+//! response, so both voters stay in contact however slow the link is, and a transfer continues
+//! where a lost connection has ended it.
 
 use std::time::Duration;
 

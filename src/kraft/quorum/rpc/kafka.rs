@@ -1,5 +1,5 @@
-//! Expresses the requests of this voter in Kafka's protocol, for a voter that runs Apache Kafka. So the
-//! quorum keeps its majority while its nodes are replaced one by one.
+//! Expresses the requests of this voter in Kafka's protocol, for a voter that runs Apache Kafka. So
+//! the quorum keeps its majority while its nodes are replaced one by one.
 //!
 //! | request | becomes |
 //! |---|---|
@@ -7,8 +7,8 @@
 //! | append, snapshot | BeginQuorumEpoch unless the voter follows already; its Fetch is the response |
 //! | the stop of a leader | EndQuorumEpoch |
 //!
-//! Barnabas serves none of these APIs. A candidate of Apache Kafka therefore needs a majority of its
-//! own kind, and a voter finds a leader of Apache Kafka by fetching (`raft/fetching.rs`).
+//! Barnabas serves none of these APIs. A candidate of Apache Kafka therefore needs a majority of
+//! its own kind, and a voter finds a leader of Apache Kafka by fetching (`raft/fetching.rs`).
 
 use std::time::Duration;
 
@@ -151,8 +151,8 @@ impl KafkaVoter<'_> {
         Ok(partition)
     }
 
-    /// Waits until the voter has fetched the records before `end` from the leader of `epoch`. Returns
-    /// its vote instead if that ends the leadership.
+    /// Waits until the voter has fetched the records before `end` from the leader of `epoch`.
+    /// Returns its vote instead if that ends the leadership.
     async fn replicate(&self, epoch: i32, end: i64) -> Result<Option<VoteState>, RequestError> {
         let voters = &self.shared.kafka_voters;
         let mut fetches = voters.fetches.subscribe();

@@ -122,8 +122,8 @@ impl Peers {
             .unwrap_or_default()
     }
 
-    /// The configured voters with their directory ids and addresses, as kraft.version 1 records them.
-    /// `None` until every other voter has responded to this process.
+    /// The configured voters with their directory ids and addresses, as kraft.version 1 records
+    /// them. `None` until every other voter has responded to this process.
     pub(crate) fn identified_voters(&self) -> Option<Members> {
         let settings = &self.shared.settings;
         let identify = |id: &NodeId| {

@@ -1,7 +1,7 @@
 //! Requests and responses between voters, in a format specific to Barnabas.
 //!
-//! Each log id is sent together with the end offset of its batch. The receiver finds the batch by its
-//! epoch and that offset, since its own Raft index may differ (`raft/numbering.rs`).
+//! Each log id is sent together with the end offset of its batch. The receiver finds the batch by
+//! its epoch and that offset, since its own Raft index may differ (`raft/numbering.rs`).
 //!
 //! Earlier releases neither send nor read the tagged fields, and know no fragments.
 
@@ -153,9 +153,9 @@ message! {
     }
 
     /// The result of an append request. `outcome` is 0 for success, 1 for success up to `matched`,
-    /// 2 when the preceding batch is missing, and 3 when this voter has a newer vote. `directory` is
-    /// the id of the voter's metadata directory, and zero from releases that do not send it. A voter
-    /// that `checks_receiver` also accepts fragments.
+    /// 2 when the preceding batch is missing, and 3 when this voter has a newer vote. `directory`
+    /// is the id of the voter's metadata directory, and zero from releases that do not send it. A
+    /// voter that `checks_receiver` also accepts fragments.
     pub(crate) struct AppendBatchesResponse {
         outcome: i8,
         matched: EntryPosition,

@@ -1,7 +1,7 @@
 //! Distinguishes metadata logs that have the same cluster id but not the same history.
 //!
-//! The cluster id is an option, so two quorums can be founded with it. Raft would take the log of one
-//! for an outdated copy of the other's and overwrite it.
+//! The cluster id is an option, so two quorums can be founded with it. Raft would take the log of
+//! one for an outdated copy of the other's and overwrite it.
 
 use serde::{Deserialize, Serialize};
 

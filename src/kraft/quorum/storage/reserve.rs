@@ -1,7 +1,7 @@
 //! `quorum-reserve`: disk space for the metadata log on a disk that records have filled.
 //!
-//! A start, an election, a lower retention and the deletion of a topic all write metadata, so a node
-//! could not leave a full disk without it.
+//! A start, an election, a lower retention and the deletion of a topic all write metadata, so a
+//! node could not leave a full disk without it.
 
 use std::io;
 use std::path::Path;

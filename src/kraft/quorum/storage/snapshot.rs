@@ -30,8 +30,8 @@ pub(super) const BOOTSTRAP: &str = "bootstrap.checkpoint";
 const SUFFIX: &str = ".checkpoint";
 const TEMPORARY_SUFFIX: &str = ".part";
 const DELETED_SUFFIX: &str = ".deleted";
-/// The file that marks a metadata log of `barnabas dev`. It has the name of an unfinished snapshot, so
-/// that every other node deletes it, of whatever release and also in Apache Kafka.
+/// The file that marks a metadata log of `barnabas dev`. It has the name of an unfinished snapshot,
+/// so that every other node deletes it, of whatever release and also in Apache Kafka.
 pub const DEV_MARK: &str = "00000000000000000000-0000000000-barnabas-dev.checkpoint.part";
 /// The bytes to read for a snapshot's first batch, which contains the header and the voters.
 const HEADER_BYTES: usize = 64 << 10;

@@ -1,12 +1,14 @@
 //! The small files beside the log: `quorum-state` (the vote) and `quorum-anchor` (the log start).
 //!
 //! `quorum-state` has Kafka's format (org.apache.kafka.raft.FileQuorumStateStore): version 0 at
-//! kraft.version 0, version 1 from kraft.version 1 on. `leaderId` is an accepted leader and `votedId`
-//! the candidate that this node voted for; both are unset for an epoch that was only seen.
+//! kraft.version 0, version 1 from kraft.version 1 on. `leaderId` is an accepted leader and
+//! `votedId` the candidate that this node voted for; both are unset for an epoch that was only
+//! seen.
 //!
-//! `quorum-anchor` is specific to Barnabas. It contains the Raft index and offset of the first batch in
-//! the Raft log, and the same values for a snapshot whose installation has started. The file is synced
-//! before that deletion or installation. Without the file, the log starts with index 0 at offset 0.
+//! `quorum-anchor` is specific to Barnabas. It contains the Raft index and offset of the first
+//! batch in the Raft log, and the same values for a snapshot whose installation has started. The
+//! file is synced before that deletion or installation. Without the file, the log starts with index
+//! 0 at offset 0.
 
 use std::collections::BTreeSet;
 use std::path::Path;

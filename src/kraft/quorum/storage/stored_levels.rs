@@ -1,5 +1,5 @@
-//! Checks that this release supports the levels and the records of a metadata log, before the log is
-//! opened. Nothing is written here, so the release that wrote the log finds it as it left it.
+//! Checks that this release supports the levels and the records of a metadata log, before the log
+//! is opened. Nothing is written here, so the release that wrote the log finds it as it left it.
 //!
 //! Records that may not be committed count too. Damage is left to the opening of the log.
 

@@ -1,4 +1,5 @@
-//! The voters and the kraft.version at each point of the metadata log (KRaftControlRecordStateMachine).
+//! The voters and the kraft.version at each point of the metadata log
+//! (KRaftControlRecordStateMachine).
 //!
 //! A batch changes both as soon as it is appended, so a truncation must undo the change, and a
 //! snapshot must not include a change that follows it.

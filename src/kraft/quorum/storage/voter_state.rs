@@ -34,9 +34,9 @@ pub(crate) struct VoterFile {
     /// The highest number of rebuilds that any voter has reported. A log with fewer was replaced by
     /// the operator, and must not lead again.
     pub(crate) newest_rebuild: i32,
-    /// Whether this controller is a voter only where the log names its directory (KIP-853). One that
-    /// has joined by `controller.quorum.voters` on a new disk is a voter by its id alone, until it is
-    /// removed.
+    /// Whether this controller is a voter only where the log names its directory (KIP-853). One
+    /// that has joined by `controller.quorum.voters` on a new disk is a voter by its id alone,
+    /// until it is removed.
     #[serde(default)]
     pub(crate) is_bound_to_directory: bool,
 }

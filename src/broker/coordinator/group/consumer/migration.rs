@@ -257,8 +257,8 @@ impl GroupMachine {
     }
 
     /// Converts a consumer group to a classic group. The members in `leaving` are removed, and
-    /// `joining` may replace one of them. Returns false and writes nothing if the group record would
-    /// be too large.
+    /// `joining` may replace one of them. Returns false and writes nothing if the group record
+    /// would be too large.
     pub(super) fn downgrade_to_classic_group(
         &mut self,
         ctx: &mut EventContext,

@@ -120,7 +120,8 @@ impl GroupScenario {
         self.change_metadata(vec![remove_topic_record(topic_id(name))]);
     }
 
-    /// Commits offsets of partitions such as `t:0,1 u:2`, which the request names without their ids.
+    /// Commits offsets of partitions such as `t:0,1 u:2`, which the request names without their
+    /// ids.
     pub(super) fn commits_partitions(
         &mut self,
         member: &str,

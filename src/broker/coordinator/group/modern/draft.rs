@@ -1,4 +1,5 @@
-//! A group while a request changes it. Each step of the request sees the records of the earlier steps.
+//! A group while a request changes it. Each step of the request sees the records of the earlier
+//! steps.
 
 use std::borrow::Cow;
 

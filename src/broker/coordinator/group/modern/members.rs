@@ -17,8 +17,8 @@ pub(crate) fn member_key(group: &Arc<str>, member: &Arc<str>) -> MemberKey {
     }
 }
 
-/// Whether an id in a heartbeat counts as empty. Only characters up to the ASCII space are blank, as
-/// in Java's `String.trim`.
+/// Whether an id in a heartbeat counts as empty. Only characters up to the ASCII space are blank,
+/// as in Java's `String.trim`.
 pub(crate) fn is_blank(text: &Arc<str>) -> bool {
     text.chars().all(|it| it <= ' ')
 }

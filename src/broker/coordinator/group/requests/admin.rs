@@ -63,7 +63,8 @@ pub struct DeleteGroups {
     pub groups: Vec<Arc<str>>,
 }
 
-/// Removes a member from a group of any type, for a test that does not wait for its session timeout.
+/// Removes a member from a group of any type, for a test that does not wait for its session
+/// timeout.
 #[derive(Clone, Debug)]
 pub struct EndSession {
     pub group: Arc<str>,

@@ -120,12 +120,13 @@ pub struct FetchedOffset {
     pub offset: i64,
     pub leader_epoch: i32,
     pub metadata: Arc<str>,
-    /// The first unclean election since the commit, which may have lost the records below the offset.
+    /// The first unclean election since the commit, which may have lost the records below the
+    /// offset.
     pub(crate) next_election: Option<UncleanElection>,
 }
 
-/// Reads committed offsets for the check of a commit. Unlike [`FetchOffsets`], it does not wait until
-/// earlier records are replicated, and does not count as a fetch by the group.
+/// Reads committed offsets for the check of a commit. Unlike [`FetchOffsets`], it does not wait
+/// until earlier records are replicated, and does not count as a fetch by the group.
 #[derive(Clone, Debug)]
 pub struct PeekOffsets(pub(crate) FetchOffsets);
 

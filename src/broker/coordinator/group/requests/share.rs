@@ -68,7 +68,8 @@ pub struct DescribedShareMember {
     pub assigned: Assignment,
 }
 
-/// Returns the initialized partitions of a share group; `None` if the id is not that of a share group.
+/// Returns the initialized partitions of a share group; `None` if the id is not that of a share
+/// group.
 #[derive(Clone, Debug)]
 pub struct ListSharePartitions {
     pub group: Arc<str>,
@@ -84,8 +85,8 @@ pub struct AlterShareOffsets {
     pub topics: BTreeMap<TopicId, (Arc<str>, BTreeMap<i32, i64>)>,
 }
 
-/// Deletes the states of topics in a group without members (DeleteShareGroupOffsets). The result has
-/// the topics that fail.
+/// Deletes the states of topics in a group without members (DeleteShareGroupOffsets). The result
+/// has the topics that fail.
 #[derive(Clone, Debug)]
 pub struct DeleteShareOffsets {
     pub group: Arc<str>,

@@ -9,7 +9,8 @@ use barnabas_protocol::messages::streams_heartbeat::{
     StreamsGroupHeartbeatRequest, StreamsGroupHeartbeatResponse,
 };
 
-/// A streams group member joins, stays or leaves. The message has passed `streams::check_heartbeat`.
+/// A streams group member joins, stays or leaves. The message has passed
+/// `streams::check_heartbeat`.
 #[derive(Clone, Debug)]
 pub struct StreamsHeartbeat {
     pub message: Arc<StreamsGroupHeartbeatRequest>,

@@ -1,9 +1,9 @@
 //! The assignor `simple` of share groups (`SimpleAssignor`).
 //!
-//! With M members and P partitions, a partition gets up to ceil(M / P) members, so that every member
-//! has a partition and no more are shared than needed. The numbers of partitions of two members
-//! differ by at most one. Within these numbers a member keeps what it has. If the subscriptions
-//! differ, these rules hold for each topic and its subscribers.
+//! With M members and P partitions, a partition gets up to ceil(M / P) members, so that every
+//! member has a partition and no more are shared than needed. The numbers of partitions of two
+//! members differ by at most one. Within these numbers a member keeps what it has. If the
+//! subscriptions differ, these rules hold for each topic and its subscribers.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, VecDeque};

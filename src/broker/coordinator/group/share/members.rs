@@ -1,4 +1,5 @@
-//! Applies heartbeats, departures, timeouts and records of share groups, and describes these groups.
+//! Applies heartbeats, departures, timeouts and records of share groups, and describes these
+//! groups.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -54,7 +55,8 @@ impl GroupMachine {
         ShareSettings::of(image, &self.settings.options.current().config, group)
     }
 
-    /// Handles a heartbeat, and responds to it unless it waits for the initialization of partitions.
+    /// Handles a heartbeat, and responds to it unless it waits for the initialization of
+    /// partitions.
     pub(in crate::group) fn share_heartbeat(
         &mut self,
         ctx: &mut EventContext,
@@ -200,8 +202,9 @@ impl GroupMachine {
         }
     }
 
-    /// Applies a record of a share group and creates the group if it is missing. A compacted log may
-    /// have tombstones of a group that is missing or has another type by then; they are ignored.
+    /// Applies a record of a share group and creates the group if it is missing. A compacted log
+    /// may have tombstones of a group that is missing or has another type by then; they are
+    /// ignored.
     pub(in crate::group) fn replay_share(&mut self, record: &GroupRecord) {
         let id = record.group();
         match self.share_mut(id) {

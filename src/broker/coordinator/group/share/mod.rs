@@ -1,5 +1,5 @@
-//! Share groups (KIP-932): their members, and the partitions that these may fetch from. The leaders of
-//! partitions deliver the records, and the share coordinator stores what was delivered.
+//! Share groups (KIP-932): their members, and the partitions that these may fetch from. The leaders
+//! of partitions deliver the records, and the share coordinator stores what was delivered.
 //!
 //! - `heartbeat`: decides the outcome of a heartbeat.
 //! - `members`: applies heartbeats, departures, timeouts and records.

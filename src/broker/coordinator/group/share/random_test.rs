@@ -23,7 +23,8 @@ struct Simulation {
     rng: TestRng,
     /// The epoch and the subscription of each client.
     clients: BTreeMap<String, (i32, &'static [&'static str])>,
-    /// The change on which the share coordinator works, and whether an administrator has started it.
+    /// The change on which the share coordinator works, and whether an administrator has started
+    /// it.
     pending: Option<(StateChange, bool)>,
     partitions_of_u: i32,
 }

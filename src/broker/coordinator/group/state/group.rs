@@ -38,8 +38,9 @@ pub(crate) struct OffsetCommitter<'a> {
 }
 
 impl OffsetCommitter<'_> {
-    /// Whether a group with member epochs accepts the commit from a client that is no member: an admin
-    /// client, a consumer that assigns its own partitions, or a producer that names no member.
+    /// Whether a group with member epochs accepts the commit from a client that is no member: an
+    /// admin client, a consumer that assigns its own partitions, or a producer that names no
+    /// member.
     fn needs_no_member(&self, is_empty: bool) -> bool {
         let claims = self.generation != -1 || !self.member.is_empty() || self.instance.is_some();
         (self.generation < 0 && is_empty) || (self.is_transactional && !claims)
@@ -170,7 +171,8 @@ impl Group {
     /// Checks the member id and epoch of an offset fetch.
     pub(crate) fn check_fetch(&self, member: Option<&str>, epoch: i32) -> Result<(), ErrorCode> {
         match self {
-            // Offset fetches of classic members carry no member id, and a share group has no offsets.
+            // Offset fetches of classic members carry no member id, and a share group has no
+            // offsets.
             Self::Classic(_) | Self::Share(_) => Ok(()),
             Self::Consumer(group) => match member {
                 None if epoch < 0 => Ok(()),

@@ -4,7 +4,8 @@
 //! - `classic`: the state of a classic group.
 //! - `consumer`: the state of a consumer group.
 //! - `share`: the state of a share group.
-//! - `share_partitions`: the partitions for which a share group has a state at the share coordinator.
+//! - `share_partitions`: the partitions for which a share group has a state at the share
+//!   coordinator.
 //! - `streams`: the state of a streams group.
 //! - `streams_member`: a member of a streams group.
 //! - `topology`: the topology of a streams group.

@@ -1,5 +1,6 @@
-//! The state of a share group: its members, epochs and assignments, and the partitions for which the
-//! share coordinator stores a state (KIP-932; `org.apache.kafka.coordinator.group.modern.share`).
+//! The state of a share group: its members, epochs and assignments, and the partitions for which
+//! the share coordinator stores a state (KIP-932;
+//! `org.apache.kafka.coordinator.group.modern.share`).
 //!
 //! All state except `Activity` is derived from records, which may be applied in any order. Several
 //! members may have the same partition, so a member takes its target assignment without revocation.

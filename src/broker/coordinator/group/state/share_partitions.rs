@@ -1,5 +1,5 @@
-//! The partitions for which the share coordinator stores a state of a share group, and the change of
-//! these states that is under way.
+//! The partitions for which the share coordinator stores a state of a share group, and the change
+//! of these states that is under way.
 //!
 //! ```text
 //!   (none) -> initializing -> initialized -> deleting -> (none)
@@ -126,8 +126,8 @@ impl StoredPartitions {
 /// What a share group keeps beside its records. It is lost when the coordinator moves.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Activity {
-    /// A version of the metadata image in which all subscribed partitions are initialized and in the
-    /// target assignment. Heartbeats skip these checks until the image or the group changes.
+    /// A version of the metadata image in which all subscribed partitions are initialized and in
+    /// the target assignment. Heartbeats skip these checks until the image or the group changes.
     pub(crate) settled_version: Option<i64>,
     /// The running request to the share coordinator. A group has only one at a time, so that no
     /// request overtakes another.

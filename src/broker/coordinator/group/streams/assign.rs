@@ -6,8 +6,8 @@
 //! | active | the member that has it | a member with a copy of its state | the least loaded process |
 //! | standby | the former active owner | a member with a copy of its state | the least loaded process |
 //!
-//! A process never gets two copies of a task, so too few processes mean fewer standby tasks. Ties go
-//! to the lower id, where Kafka follows the order of its hash maps.
+//! A process never gets two copies of a task, so too few processes mean fewer standby tasks. Ties
+//! go to the lower id, where Kafka follows the order of its hash maps.
 
 use std::cmp::{Ordering, Reverse};
 use std::collections::{BTreeMap, BTreeSet};
@@ -251,7 +251,8 @@ impl Loads {
         self.counts[member] < quota && !self.has(self.process_of[member], task)
     }
 
-    /// The first member with a copy of the state, unless a later one and its process have less load.
+    /// The first member with a copy of the state, unless a later one and its process have less
+    /// load.
     fn best_copy(&self, task: &Task, quota: usize) -> Option<usize> {
         let members = task.former_copies.iter().map(|it| it.member);
         let load = |member: usize| self.processes[self.process_of[member]].0;

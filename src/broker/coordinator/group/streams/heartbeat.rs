@@ -177,7 +177,8 @@ fn owned_tasks(req: &StreamsGroupHeartbeatRequest) -> Option<Tasks> {
     })
 }
 
-/// Stores what a heartbeat says about its member. Returns why that needs a new assignment, if it does.
+/// Stores what a heartbeat says about its member. Returns why that needs a new assignment, if it
+/// does.
 fn update_member(
     draft: &mut GroupDraft<'_>,
     before: Option<&StreamsMember>,

@@ -316,8 +316,9 @@ impl GroupMachine {
         }
     }
 
-    /// Applies a record of a streams group and creates the group if it is missing. A compacted log may
-    /// have tombstones of a group that is missing or has another type by then; they are ignored.
+    /// Applies a record of a streams group and creates the group if it is missing. A compacted log
+    /// may have tombstones of a group that is missing or has another type by then; they are
+    /// ignored.
     pub(in crate::group) fn replay_streams(&mut self, record: &GroupRecord) {
         let id = record.group();
         match self.streams_mut(id) {

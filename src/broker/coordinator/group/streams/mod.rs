@@ -1,5 +1,5 @@
-//! Streams groups (KIP-1071): the coordinator assigns the tasks of a Kafka Streams application to its
-//! threads, and derives the internal topics from its topology.
+//! Streams groups (KIP-1071): the coordinator assigns the tasks of a Kafka Streams application to
+//! its threads, and derives the internal topics from its topology.
 //!
 //! - `checks`: the checks of a heartbeat that do not depend on its group.
 //! - `settings`: the options that apply to a group.

@@ -1,5 +1,5 @@
-//! The options that apply to a streams group: its own within the limits of the broker, or else those
-//! of the broker.
+//! The options that apply to a streams group: its own within the limits of the broker, or else
+//! those of the broker.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -32,7 +32,8 @@ pub(super) fn topic(name: &str, partitions: i32) -> TopicInfo {
     }
 }
 
-/// The first heartbeat of a member in its own process. The topology reads `t` and has the changelog `log`.
+/// The first heartbeat of a member in its own process. The topology reads `t` and has the changelog
+/// `log`.
 pub(super) fn join(member: &str) -> Request {
     let subtopology = Subtopology {
         subtopology_id: arc("0"),

@@ -25,7 +25,8 @@ fn joined(mut part: Subtopology) -> Subtopology {
     part
 }
 
-/// The topics to create, or else the obstacle or the refusal. The topic `t` has 4 partitions, `u` 600.
+/// The topics to create, or else the obstacle or the refusal. The topic `t` has 4 partitions, `u`
+/// 600.
 fn outcome(mut subtopologies: Vec<Subtopology>) -> String {
     for (number, part) in subtopologies.iter_mut().enumerate() {
         part.subtopology_id = number.to_string().into();
