@@ -52,11 +52,11 @@ impl fmt::Display for CutName {
 
 impl CutName {
     pub(crate) fn parse(key: &str) -> Option<Self> {
-        let (id, time, kind) = split(key, CUTS)?;
+        let parts = NameParts::of(key, CUTS)?;
         let name = Self {
-            id,
-            time_ms: time.parse().ok()?,
-            is_complete: kind == "complete",
+            id: parts.cut,
+            time_ms: parts.label.parse().ok()?,
+            is_complete: parts.suffix == "complete",
         };
         (name.to_string() == key).then_some(name)
     }
@@ -66,18 +66,33 @@ impl CutName {
     }
 }
 
-fn split<'a>(key: &'a str, folder: &str) -> Option<(CutId, &'a str, &'a str)> {
-    let (stem, suffix) = key
-        .strip_prefix(folder)?
-        .strip_prefix('/')?
-        .split_once('.')?;
-    let mut fields = stem.splitn(4, '-');
-    let id = CutId {
-        generation: fields.next()?.parse::<u16>().ok()?.into(),
-        epoch: fields.next()?.parse().ok()?,
-        number: fields.next()?.parse::<u32>().ok()?.into(),
-    };
-    Some((id, fields.next()?, suffix))
+/// The parts of a name of the form `FOLDER/GENERATION-EPOCH-NUMBER-LABEL.SUFFIX`.
+struct NameParts<'a> {
+    cut: CutId,
+    /// The time of a cut, or the id of a pack.
+    label: &'a str,
+    /// Whether a cut is complete, or the number of a pack's object.
+    suffix: &'a str,
+}
+
+impl<'a> NameParts<'a> {
+    fn of(key: &'a str, folder: &str) -> Option<Self> {
+        let (stem, suffix) = key
+            .strip_prefix(folder)?
+            .strip_prefix('/')?
+            .split_once('.')?;
+        let mut fields = stem.splitn(4, '-');
+        let id = CutId {
+            generation: fields.next()?.parse::<u16>().ok()?.into(),
+            epoch: fields.next()?.parse().ok()?,
+            number: fields.next()?.parse::<u32>().ok()?.into(),
+        };
+        Some(Self {
+            cut: id,
+            label: fields.next()?,
+            suffix,
+        })
+    }
 }
 
 impl Cut {
@@ -106,6 +121,16 @@ pub struct Catalog {
     pub cuts: Vec<CutName>,
     pub sizes: BTreeMap<String, u64>,
     pub(crate) listed_ms: i64,
+}
+
+/// The cuts in a store, sorted by what a sweep does with them.
+pub(crate) struct SortedCuts<'a> {
+    /// The cuts before the horizon that are deleted.
+    pub(crate) expired: Vec<CutName>,
+    /// The cuts before the horizon that are kept all the same.
+    pub(crate) spared: Vec<CutName>,
+    /// The horizon and all cuts after it.
+    pub(crate) later: &'a [CutName],
 }
 
 impl Catalog {
@@ -193,11 +218,7 @@ impl Catalog {
     /// that time stays, however old it is. Until a restored cluster has such a cut of its own, its
     /// founding cut stays too. So does the cut that it was restored from, which is recognized by
     /// having the same time.
-    pub(crate) fn split_at(
-        &self,
-        horizon: Option<CutName>,
-        since_ms: i64,
-    ) -> (Vec<CutName>, Vec<CutName>, &[CutName]) {
+    pub(crate) fn split_at(&self, horizon: Option<CutName>, since_ms: i64) -> SortedCuts<'_> {
         let (early, later) = self
             .cuts
             .split_at(self.cuts.partition_point(|it| Some(*it) < horizon));
@@ -210,7 +231,11 @@ impl Catalog {
             (it.is_complete && Some(*it) >= complete)
                 || founding.is_some_and(|cut| cut.time_ms == it.time_ms)
         });
-        (expired, spared, later)
+        SortedCuts {
+            expired,
+            spared,
+            later,
+        }
     }
 
     /// The objects of the packs that no kept cut needs.
@@ -223,9 +248,9 @@ impl Catalog {
     /// is still running, or to the cut of a replaced coordinator that has yet to arrive.
     pub(crate) fn garbage(&self, horizon: Option<CutName>, used: &BTreeSet<Uuid>) -> Vec<String> {
         let is_garbage = |key: &&String| {
-            split(key, PACKS).is_some_and(|(cut, id, _)| {
-                horizon.is_some_and(|it| cut <= it.id)
-                    && id.parse().is_ok_and(|id| !used.contains(&id))
+            NameParts::of(key, PACKS).is_some_and(|pack| {
+                horizon.is_some_and(|it| pack.cut <= it.id)
+                    && pack.label.parse().is_ok_and(|id| !used.contains(&id))
             })
         };
         self.sizes.keys().filter(is_garbage).cloned().collect()
@@ -312,7 +337,7 @@ mod tests {
             let catalog = Catalog::new(NOW_MS, cuts[..count].iter().map(|it| (it.to_string(), 1)));
             catalog
                 .split_at(catalog.horizon(since_ms, false), since_ms)
-                .0
+                .expired
                 .len()
         };
         assert_eq!([expired(3, 19), expired(3, 99)], [0, 1]);
@@ -331,7 +356,7 @@ mod tests {
         ];
         let expired = |count: usize| {
             let catalog = Catalog::new(NOW_MS, cuts[..count].iter().map(|it| (it.to_string(), 1)));
-            catalog.split_at(catalog.horizon(99, true), 99).0
+            catalog.split_at(catalog.horizon(99, true), 99).expired
         };
         assert_eq!(expired(4), [cuts[1]]);
         assert_eq!(expired(6), [cuts[1], cuts[4]]);
@@ -412,7 +437,8 @@ mod tests {
             let mut catalog = Catalog::new(NOW_MS, keys.into_iter().map(|it| (it, 1)));
             for since in [1 + random.next_below(38), 39] {
                 let horizon = catalog.horizon(cuts[since].time_ms, false);
-                let first = first_of_each_writer(catalog.split_at(horizon, cuts[since].time_ms).2);
+                let first =
+                    first_of_each_writer(catalog.split_at(horizon, cuts[since].time_ms).later);
                 let used = cuts
                     .iter()
                     .filter(|it| first.contains(&it.name()))

@@ -41,6 +41,14 @@ pub struct LeaderConnections {
     pub(super) denial: NodeDenialLog,
 }
 
+/// A partition as Produce requests name it: older versions by topic name, newer ones by topic id.
+#[derive(Clone, Copy)]
+pub struct PartitionName<'a> {
+    pub topic: &'a str,
+    pub topic_id: TopicId,
+    pub index: i32,
+}
+
 impl LeaderConnections {
     pub fn new(pool: ConnectionPool, image: ImageSource, timeout: Duration) -> Self {
         Self {
@@ -95,16 +103,16 @@ impl LeaderConnections {
     pub async fn append(
         &self,
         leader: NodeId,
-        (name, id, index): (&str, TopicId, i32),
+        to: PartitionName<'_>,
         batch: Bytes,
         timeout_ms: u16,
     ) -> Option<Result<i64, ErrorCode>> {
         let partition = PartitionProduceData::default()
-            .with_index(index)
+            .with_index(to.index)
             .with_records(Some(batch));
         let topic = TopicProduceData::default()
-            .with_name(topic_name(name))
-            .with_topic_id(id.into())
+            .with_name(topic_name(to.topic))
+            .with_topic_id(to.topic_id.into())
             .with_partition_data(vec![partition]);
         let request = ProduceRequest::default()
             .with_acks(-1)

@@ -129,10 +129,12 @@ fn replay<M: Hosted>(
         let producer = header.is_transactional().then_some(producer);
         replay_record(
             machine,
-            (key, record.value),
+            key,
+            record.value,
             record.headers(),
             producer,
-            (partition, offset),
+            partition,
+            offset,
         );
     }
     Ok(count)
@@ -155,7 +157,7 @@ fn replay_legacy<M: Hosted>(
         let value = message.value().map_err(|source| bad(source.into()))?;
         let Some(key) = key else { continue };
         count += 1;
-        replay_record(machine, (key, value), [], None, (partition, offset));
+        replay_record(machine, key, value, [], None, partition, offset);
     }
     Ok(count)
 }
@@ -163,10 +165,12 @@ fn replay_legacy<M: Hosted>(
 /// Replays one record. A transactional record stays pending until its transaction ends.
 fn replay_record<'a, M: Hosted>(
     machine: &mut M,
-    (key, value): (&[u8], Option<&[u8]>),
+    key: &[u8],
+    value: Option<&[u8]>,
     headers: impl IntoIterator<Item = Header<'a>>,
     producer: Option<Producer>,
-    (partition, offset): (&Partition, i64),
+    partition: &Partition,
+    offset: i64,
 ) {
     match M::Stored::decode(key, value) {
         Ok(Some(mut record)) => {

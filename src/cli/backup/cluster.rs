@@ -28,7 +28,8 @@ pub(super) async fn restore(args: &RestoreArgs) -> Result<(), String> {
         None => cut.cluster_id.clone(),
     };
     let founding = Founding::plan(
-        (&source.archive, &source.catalog),
+        &source.archive,
+        &source.catalog,
         cut.clone(),
         layout,
         cluster_id,

@@ -73,7 +73,9 @@ struct QuorumParts {
 
 impl QuorumParts {
     fn on(settings: &Settings, opened: OpenedLog) -> Self {
-        let (shared, _, election) = driver::build_shared_state(settings, Disk, opened).unwrap();
+        let driver::OpenedQuorum {
+            shared, election, ..
+        } = driver::build_shared_state(settings, Disk, opened).unwrap();
         Self {
             store: LogStore::new(Arc::clone(&shared), election),
             shared,

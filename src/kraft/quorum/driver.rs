@@ -32,12 +32,24 @@ pub(super) struct ThreadInputs {
     pub(super) stop: oneshot::Receiver<()>,
 }
 
+/// The state from which a controller or a broker starts its part of the quorum.
+pub(super) struct OpenedQuorum {
+    pub(super) shared: Arc<Shared>,
+    loader: MetadataLoader,
+    /// The stored vote.
+    pub(super) election: ElectionState,
+}
+
 /// Runs the quorum until `start.stop` fires or a fault occurs. After a fault the log files stay as
 /// they are.
 pub(super) async fn run_quorum(start: ThreadInputs) {
     let opened = open::open(&start.settings, start.disk);
     let built = opened.and_then(|opened| build_shared_state(&start.settings, start.disk, opened));
-    let (shared, loader, election) = match built {
+    let OpenedQuorum {
+        shared,
+        loader,
+        election,
+    } = match built {
         Ok(built) => built,
         Err(fault) => {
             // Sending fails when the caller no longer waits for the start.
@@ -87,7 +99,7 @@ pub(super) fn build_shared_state(
     settings: &Settings,
     disk: Disk,
     opened: OpenedLog,
-) -> Result<(Arc<Shared>, MetadataLoader, ElectionState), Fault> {
+) -> Result<OpenedQuorum, Fault> {
     let images = ImagePublisher::new();
     let mut loader = MetadataLoader::new(Arc::clone(&images));
     if let Some((id, content)) = &opened.snapshot {
@@ -126,5 +138,9 @@ pub(super) fn build_shared_state(
         cleaning_due: tokio::sync::Notify::new(),
         fault: watch::Sender::new(None),
     };
-    Ok((Arc::new(shared), loader, opened.election))
+    Ok(OpenedQuorum {
+        shared: Arc::new(shared),
+        loader,
+        election: opened.election,
+    })
 }

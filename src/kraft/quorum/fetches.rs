@@ -65,7 +65,8 @@ impl QuorumView {
         &self,
         voter: NodeId,
         epoch: i32,
-        (offset, last_epoch): (i64, i32),
+        offset: i64,
+        last_epoch: i32,
         bytes_max: i32,
     ) -> Result<Option<FetchedLog>, Fault> {
         // openraft publishes its state separately from the writes to the log, so either can be
@@ -126,7 +127,8 @@ impl QuorumView {
         {
             return Ok(Some(FetchedLog::Snapshot(id)));
         }
-        let (epoch, end_offset) = epoch_end.unwrap_or((start.epoch, start.offset));
+        let epoch = epoch_end.map_or(start.epoch, |it| it.epoch);
+        let end_offset = epoch_end.map_or(start.offset, |it| it.offset);
         let diverges = epoch != last_epoch || end_offset < offset;
         Ok(diverges.then_some(FetchedLog::Diverging { epoch, end_offset }))
     }

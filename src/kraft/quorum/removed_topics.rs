@@ -22,15 +22,8 @@ impl QuorumView {
     pub fn removed_topics(&self, end_offset: i64) -> HashSet<TopicId> {
         let mut removed = HashSet::new();
         let add = |batch: &Batch<'_>| {
-            if !batch.header.is_control()
-                && batch.header.next_offset() <= end_offset
-                && let Ok(records) = Records::decompress(batch, INFLATE_MAX)
-            {
-                for value in records.iter().filter_map(|record| record.ok()?.value) {
-                    if let Ok(Record::RemoveTopic(record)) = Record::decode(value) {
-                        removed.insert(record.topic_id);
-                    }
-                }
+            if batch.header.next_offset() <= end_offset {
+                add_removed_topics(batch, &mut removed);
             }
         };
         let disk = self.shared.disk;
@@ -39,5 +32,20 @@ impl QuorumView {
             warn!(%fault, "cannot search the whole metadata log for deleted topics");
         }
         removed
+    }
+}
+
+/// Adds the topics of the RemoveTopicRecords in a batch. Unreadable records are ignored.
+fn add_removed_topics(batch: &Batch<'_>, removed: &mut HashSet<TopicId>) {
+    if batch.header.is_control() {
+        return;
+    }
+    let Ok(records) = Records::decompress(batch, INFLATE_MAX) else {
+        return;
+    };
+    for value in records.iter().filter_map(|record| record.ok()?.value) {
+        if let Ok(Record::RemoveTopic(record)) = Record::decode(value) {
+            removed.insert(record.topic_id);
+        }
     }
 }

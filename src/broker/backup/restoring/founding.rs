@@ -49,7 +49,8 @@ impl Founding {
     /// Decides the founding cut and the metadata, without changing anything. `catalog` must list
     /// the whole store.
     pub async fn plan(
-        (archive, catalog): (&Archive, &Catalog),
+        archive: &Archive,
+        catalog: &Catalog,
         mut cut: Cut,
         layout: Layout,
         cluster_id: String,
@@ -110,7 +111,10 @@ impl Founding {
     ) -> Result<(), Fault> {
         let cut = &self.cut;
         let dirs = check_directories(&config)?;
-        let _locks: Vec<_> = dirs.iter().map(|it| claim(it)).collect::<Result<_, _>>()?;
+        let _locks: Vec<_> = dirs
+            .iter()
+            .map(|dir| claim(dir).map_err(|why| Fault::Disk(dir.clone(), why)))
+            .collect::<Result<_, _>>()?;
         let identity = NodeIdentity {
             cluster_id: cut.cluster_id.clone(),
             node_id: config.node_id,
@@ -131,7 +135,8 @@ impl Founding {
         }
         found_quorum(
             Disk,
-            (&dirs[0], directory_id),
+            &dirs[0],
+            directory_id,
             &self.image,
             cut.counters.metadata_offset,
             &self.layout.voters,
@@ -251,24 +256,21 @@ pub fn check_directories(config: &BrokerConfig) -> Result<Vec<PathBuf>, Fault> {
 
 /// Marks a directory, and removes what an earlier attempt has left. The lock keeps a second command
 /// out.
-fn claim(dir: &Path) -> Result<FileLock, Fault> {
-    let claim = || {
-        Disk.create_dir_all(dir)?;
-        let lock = Disk.lock(&dir.join(UNFINISHED_FILE))?;
-        Disk.sync_dir(dir)?;
-        for entry in Disk
-            .list(dir)?
-            .iter()
-            .filter(|it| it.name != UNFINISHED_FILE && it.name != LOST_AND_FOUND)
-        {
-            let path = dir.join(&entry.name);
-            if entry.is_dir {
-                Disk.remove_dir_all(&path)?
-            } else {
-                Disk.remove_file(&path)?
-            }
+fn claim(dir: &Path) -> std::io::Result<FileLock> {
+    Disk.create_dir_all(dir)?;
+    let lock = Disk.lock(&dir.join(UNFINISHED_FILE))?;
+    Disk.sync_dir(dir)?;
+    for entry in Disk
+        .list(dir)?
+        .iter()
+        .filter(|it| it.name != UNFINISHED_FILE && it.name != LOST_AND_FOUND)
+    {
+        let path = dir.join(&entry.name);
+        if entry.is_dir {
+            Disk.remove_dir_all(&path)?
+        } else {
+            Disk.remove_file(&path)?
         }
-        Ok(lock)
-    };
-    claim().map_err(|why| Fault::Disk(dir.to_owned(), why))
+    }
+    Ok(lock)
 }

@@ -7,7 +7,7 @@
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
@@ -85,20 +85,20 @@ pub fn load_at_start<'a>(
             return Ok(());
         }
         let logged = Mutex::new(None);
-        let progress = |bytes, total_bytes| {
-            let mut logged = logged.lock();
-            if bytes == total_bytes
-                || logged.is_none_or(|at| clock::now() >= at + PROGRESS_INTERVAL)
-            {
-                *logged = Some(clock::now());
-                info!(
-                    bytes,
-                    total_bytes, "loading the replicas of this broker from the backup"
-                );
-            }
-        };
+        let progress = |bytes, total_bytes| log_progress(&mut logged.lock(), bytes, total_bytes);
         loader.load(archive, &selection, &progress).await
     })
+}
+
+/// Logs the progress of a load at intervals, and at its end. `logged` is the time of the last line.
+fn log_progress(logged: &mut Option<Instant>, bytes: i64, total_bytes: i64) {
+    if bytes == total_bytes || logged.is_none_or(|at| clock::now() >= at + PROGRESS_INTERVAL) {
+        *logged = Some(clock::now());
+        info!(
+            bytes,
+            total_bytes, "loading the replicas of this broker from the backup"
+        );
+    }
 }
 
 /// How far this broker has come with one restore.

@@ -36,6 +36,13 @@ pub struct Selection<'a> {
     pub logs: Vec<&'a SavedLog>,
 }
 
+/// A pack that has batches of the selected logs.
+struct NeededPack {
+    pack: Pack,
+    /// The index of the log that owns it; `None` for a shared pack.
+    log: Option<usize>,
+}
+
 impl<'a> Selection<'a> {
     /// The logs of one topic, or all.
     pub fn new(cut: &'a Cut, topic: Option<&str>) -> Self {
@@ -49,28 +56,33 @@ impl<'a> Selection<'a> {
         }
     }
 
-    /// The packs to read, in an order in which each log gets its batches by ascending offset. An
-    /// own pack comes with the index of its log.
-    fn packs(&self) -> Vec<(Pack, Option<usize>)> {
-        let own = self
-            .logs
-            .iter()
-            .enumerate()
-            .flat_map(|(at, log)| log.copy.own.iter().map(move |it| (it.pack, Some(at))));
+    /// The packs to read, in an order in which each log gets its batches by ascending offset.
+    fn packs(&self) -> Vec<NeededPack> {
+        let mut packs = Vec::new();
+        for (at, log) in self.logs.iter().enumerate() {
+            let own = log.copy.own.iter();
+            packs.extend(own.map(|it| NeededPack {
+                pack: it.pack,
+                log: Some(at),
+            }));
+        }
         let shared = self
             .cut
             .shared_packs_of(self.logs.iter().map(|it| &it.copy));
-        own.chain(shared.iter().map(|it| (*it, None))).collect()
+        packs.extend(shared.iter().map(|&pack| NeededPack { pack, log: None }));
+        packs
     }
 
     /// The bytes to download.
     pub fn bytes(&self) -> i64 {
-        self.packs().iter().map(|it| it.0.bytes).sum()
+        self.packs().iter().map(|it| it.pack.bytes).sum()
     }
 
     /// Checks that all packs exist, and have their sizes.
     pub fn check_packs(&self, catalog: &Catalog) -> Result<(), Fault> {
-        self.packs().iter().try_for_each(|it| catalog.check(&it.0))
+        self.packs()
+            .iter()
+            .try_for_each(|it| catalog.check(&it.pack))
     }
 
     /// Checks that the remote segments of tiered topics exist, and have their sizes.
@@ -104,7 +116,7 @@ impl<'a> Selection<'a> {
         let keys = self
             .packs()
             .into_iter()
-            .flat_map(|(pack, log)| pack.keys().map(move |it| (it, log)));
+            .flat_map(|NeededPack { pack, log }| pack.keys().map(move |it| (it, log)));
         let download = move |(key, log): (String, _)| async move {
             (with_retries(|| archive.read(key.clone())).await, log)
         };

@@ -148,6 +148,13 @@ struct Source {
     position: Position,
 }
 
+/// Intact batches that were read from a log.
+struct CheckedSlice {
+    slice: Slice,
+    /// Whether some offsets of the slice have no record.
+    has_gaps: bool,
+}
+
 impl Copier<'_> {
     async fn run(mut self, tasks: &mut [Task]) -> Saved {
         let mut saved = Saved::default();
@@ -428,7 +435,11 @@ impl Copier<'_> {
             position,
         } = source;
         let time_ms = self.context.time_ms;
-        let Some((mut slice, has_gaps)) = source.read(copy.end..position.end).await? else {
+        let Some(CheckedSlice {
+            mut slice,
+            has_gaps,
+        }) = source.read(copy.end..position.end).await?
+        else {
             return Ok(Verdict::Later);
         };
         let last_epoch = partition
@@ -475,7 +486,7 @@ impl Copier<'_> {
         own.unwrap_or(&mut self.shared).add(&slice).await;
         copy.end = slice.offsets.end;
         copy.last_epoch = last_epoch;
-        copy.batch_bytes = copy.batch_bytes + bytes;
+        copy.batch_bytes += bytes;
         Ok(Verdict::Fits)
     }
 }
@@ -513,7 +524,7 @@ impl Source {
 
     /// Reads the first batches in a range of offsets. Returns `None` if they are no longer on the
     /// disk.
-    async fn read(&self, offsets: Range<i64>) -> Result<Option<(Slice, bool)>, Fault> {
+    async fn read(&self, offsets: Range<i64>) -> Result<Option<CheckedSlice>, Fault> {
         let log = self.partition.reader().clone();
         let dir = self.partition.dir();
         let read = self.partition.run_blocking_read(move || {
@@ -532,7 +543,7 @@ impl Source {
 
 /// Verifies the checksums and offsets of batches that were read from the disk. A damaged batch
 /// would otherwise be noticed only by a restore, when the intact replicas are gone.
-fn checked_slice(mut bytes: Vec<u8>, offsets: Range<i64>) -> Result<(Slice, bool), Fault> {
+fn checked_slice(mut bytes: Vec<u8>, offsets: Range<i64>) -> Result<CheckedSlice, Fault> {
     let mut len = 0;
     let mut end = offsets.start;
     let mut has_gaps = false;
@@ -548,7 +559,7 @@ fn checked_slice(mut bytes: Vec<u8>, offsets: Range<i64>) -> Result<(Slice, bool
             return Err(Fault::Batch(end));
         }
         has_gaps |= header.base_offset > end || header.records_count <= header.last_offset_delta;
-        len = len + batch.bytes().len();
+        len += batch.bytes().len();
         end = header.next_offset();
     }
     // The log has no batch in this range, because compaction has removed them all. An empty slice
@@ -560,12 +571,10 @@ fn checked_slice(mut bytes: Vec<u8>, offsets: Range<i64>) -> Result<(Slice, bool
         return Err(Fault::Batch(end));
     }
     bytes.truncate(len);
-    Ok((
-        Slice {
-            tail: Uuid::ZERO,
-            offsets: offsets.start..end,
-            batches: bytes.into(),
-        },
-        has_gaps,
-    ))
+    let slice = Slice {
+        tail: Uuid::ZERO,
+        offsets: offsets.start..end,
+        batches: bytes.into(),
+    };
+    Ok(CheckedSlice { slice, has_gaps })
 }

@@ -28,7 +28,13 @@ use barnabas_os::random;
 use barnabas_tiered_storage::TieredStorage;
 
 /// The bounds of each partition, from the broker that has reported the highest leader epoch.
-type Reports = BTreeMap<PartitionKey, (NodeId, Position)>;
+type Reports = BTreeMap<PartitionKey, Report>;
+
+/// The bounds of one log, and the broker that has reported them.
+pub(super) struct Report {
+    pub(super) broker: NodeId,
+    pub(super) position: Position,
+}
 
 /// The bounds of all logs for one cut.
 pub(super) struct Moment {
@@ -71,15 +77,15 @@ impl Moment {
         if is_pausing {
             this.ask_all(backup, Step::ResumeCommits, round).await;
         }
-        for (key, (_, it)) in &mut this.reports {
+        for (key, Report { position, .. }) in &mut this.reports {
             // A partition that was created after the first step gets the defaults: it started at
             // offset 0, in leader epoch 0. If the epoch has changed between the two steps, the
             // start and the end are from different leaderships, and the report is invalid.
-            let first = starts.get(key).map(|it| it.1).unwrap_or_default();
-            it.log_start = first.log_start;
-            it.local_start = first.local_start;
-            if first.epoch != it.epoch || first.end < 0 {
-                it.end = -1;
+            let first = starts.get(key).map(|it| it.position).unwrap_or_default();
+            position.log_start = first.log_start;
+            position.local_start = first.local_start;
+            if first.epoch != position.epoch || first.end < 0 {
+                position.end = -1;
             }
         }
         this
@@ -106,15 +112,12 @@ impl Moment {
                 }
                 Vec::new()
             });
-            for it in positions {
+            for position in positions {
                 // During a failover, both the old and the new leader may report a partition.
-                let key = (it.topic, it.index);
-                if self
-                    .reports
-                    .get(&key)
-                    .is_none_or(|other| other.1.epoch < it.epoch)
-                {
-                    self.reports.insert(key, (broker, it));
+                let key = (position.topic, position.index);
+                let known = self.reports.get(&key);
+                if known.is_none_or(|it| it.position.epoch < position.epoch) {
+                    self.reports.insert(key, Report { broker, position });
                 }
             }
         }
@@ -131,7 +134,7 @@ impl Moment {
     /// partition when it was asked, so it had accepted no records for it.
     pub(super) fn covers(&self, key: PartitionKey, partition: &Partition) -> bool {
         match self.reports.get(&key) {
-            Some((_, it)) => it.end >= 0 && it.epoch == partition.leader_epoch.0,
+            Some(it) => it.position.end >= 0 && it.position.epoch == partition.leader_epoch.0,
             None => partition.leader_epoch.0 == 0 && self.brokers.contains(&partition.leader),
         }
     }

@@ -9,7 +9,7 @@ use parking_lot::Mutex;
 use tokio::sync::Notify;
 
 use super::messages::{Context, NO_AGE, Position, Save, Saved, Status, Step, Task};
-use super::moment::Moment;
+use super::moment::{Moment, Report};
 use super::service::Backup;
 use crate::catalog::{CUTS, Catalog};
 use crate::cut::{Cut, CutId, PartitionKey, SavedLog, Writer, is_saved};
@@ -39,7 +39,13 @@ const MARK_INTERVAL: Duration = Duration::from_secs(300);
 const RENEWAL_AGE_MAX_MS: i64 = 6 * 3_600_000;
 
 /// One period in which a broker is the coordinator.
-pub(super) type Term = (TopicId, i32);
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) struct Term {
+    /// The topic id of `__remote_log_metadata`.
+    list_id: TopicId,
+    /// The epoch in the ids of this coordinator's cuts: its leader epoch plus one.
+    pub(super) epoch: i32,
+}
 
 /// What the rounds and the sweeps of a coordinator share.
 #[derive(Default)]
@@ -102,11 +108,18 @@ impl Backup {
                     is_catching_up: false,
                 };
 
-                // A change of the leader drops both futures wherever they are. That is as safe as a
-                // crash: a cut is written only after its packs, and is deleted before them.
+                let term_ended = async {
+                    let changed = metadata.wait_for(|it| self.term_in(&it.image) != Some(term));
+                    changed.await.map(drop)
+                };
+
+                // A change of the leader drops the round and the sweep wherever they are. That is
+                // as safe as a crash: a cut is written only after its packs, and is deleted before
+                // them.
                 tokio::select! {
                     biased;
-                    has_ended = async { metadata.wait_for(|it| self.term_in(&it.image) != Some(term)).await.is_err() } => if has_ended {
+                    ended = term_ended => if ended.is_err() {
+                        // The quorum has stopped, and with it the node.
                         return;
                     },
                     () = Box::pin(rounds.run()) => {}
@@ -147,7 +160,10 @@ impl Backup {
             .partitions
             .get(&0)
             .filter(|it| it.leader == self.tiered.links.node)?;
-        Some((topic.id, first.leader_epoch.0.saturating_add(1)))
+        Some(Term {
+            list_id: topic.id,
+            epoch: first.leader_epoch.0.saturating_add(1),
+        })
     }
 }
 
@@ -255,7 +271,7 @@ impl Rounds<'_> {
         let Backup {
             archive, tiered, ..
         } = self.backup;
-        let (list_id, epoch) = self.term;
+        let Term { list_id, epoch } = self.term;
         let catalog = archive.list(CUTS).await?;
         let mut last = archive.read_newest(&catalog).await?.unwrap_or_else(|| Cut {
             list_id,
@@ -338,7 +354,7 @@ impl Rounds<'_> {
                 .read_cut(cuts[cuts.len() - 1])
                 .await?
                 .list_id
-                == self.term.0
+                == self.term.list_id
             {
                 return Ok(true);
             }
@@ -457,7 +473,10 @@ impl Rounds<'_> {
         {
             for (index, partition) in &topic.partitions {
                 let key = (topic.id, *index);
-                let has_records = moment.reports.get(&key).is_some_and(|it| it.1.end != 0);
+                let has_records = moment
+                    .reports
+                    .get(&key)
+                    .is_some_and(|it| it.position.end != 0);
                 let mut log = logs.remove(&key).unwrap_or_else(|| SavedLog {
                     is_behind: has_records,
                     ..new_log(topic, *index)
@@ -496,7 +515,8 @@ impl Rounds<'_> {
         };
         let image = self.backup.tiered.metadata().image;
         let mut saves = BTreeMap::new();
-        for (key, &(broker, position)) in moment.reports.iter().filter(|it| it.1.1.end >= 0) {
+        let valid = moment.reports.iter().filter(|(_, it)| it.position.end >= 0);
+        for (key, &Report { broker, position }) in valid {
             if let Some(topic) = image
                 .topics
                 .topic_by_id(key.0)

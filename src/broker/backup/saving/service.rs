@@ -52,7 +52,7 @@ pub struct Backup {
     brokers: LeaderConnections,
     jobs: mpsc::Sender<Job>,
     /// The latest pause of commits.
-    pause: Mutex<Option<(Uuid, oneshot::Sender<()>)>>,
+    pause: Mutex<Option<Pause>>,
     /// Held during the step `Save`, so that overlapping requests do not double the memory for
     /// packs.
     saving: tokio::sync::Mutex<()>,
@@ -67,6 +67,13 @@ pub struct Backup {
     pub(super) is_urgent: Notify,
     /// Is signalled when that round has succeeded.
     pub(super) urgent_round: Mutex<Option<oneshot::Sender<()>>>,
+}
+
+/// A pause of commits for one round.
+struct Pause {
+    round: Uuid,
+    /// Ends the pause. Sending fails if it has already ended by its time limit.
+    resume: oneshot::Sender<()>,
 }
 
 impl Backup {
@@ -202,24 +209,15 @@ impl Backup {
     async fn handle(&self, request: &[u8]) -> Result<Vec<u8>, Fault> {
         let (step, body) = request.split_first().ok_or(Fault::Malformed)?;
         let step = *Step::ALL.get(usize::from(*step)).ok_or(Fault::Malformed)?;
-        let round = || {
-            let round = decode::<Round>(body)?;
-            let node = self.tiered.links.node;
-            if ![-1, node.0].contains(&round.receiver) {
-                return Err(Fault::OtherBroker(node));
-            }
-            Some(round)
-                .filter(|it| it.key_fingerprint == self.archive.key.fingerprint)
-                .ok_or(Fault::OtherSettings)
-        };
+
         let mut positions: Vec<Position> = Vec::new();
         match step {
             Step::Starts | Step::EndsOfProgress | Step::EndsOfRecords | Step::EndsOfSchemas => {
-                round()?;
+                self.decode_round(body)?;
                 positions = moment::positions(&self.tiered, step);
             }
-            Step::PauseCommits => self.pause_commits(round()?.id).await?,
-            Step::ResumeCommits => self.resume_commits(round()?.id)?,
+            Step::PauseCommits => self.pause_commits(self.decode_round(body)?.id).await?,
+            Step::ResumeCommits => self.resume_commits(self.decode_round(body)?.id)?,
             Step::Save => {
                 let _turn = self.saving.lock().await;
                 return Ok(encode(&Box::pin(self.save(decode(body)?)).await?));
@@ -229,11 +227,24 @@ impl Backup {
         Ok(encode(&positions))
     }
 
+    /// Decodes the body of a step, and checks that it is meant for this broker and its key.
+    fn decode_round(&self, body: &[u8]) -> Result<Round, Fault> {
+        let round = decode::<Round>(body)?;
+        let node = self.tiered.links.node;
+        if ![-1, node.0].contains(&round.receiver) {
+            return Err(Fault::OtherBroker(node));
+        }
+        if round.key_fingerprint != self.archive.key.fingerprint {
+            return Err(Fault::OtherSettings);
+        }
+        Ok(round)
+    }
+
     /// Holds back new commits, and returns when the earlier ones have all their markers.
     async fn pause_commits(&self, round: Uuid) -> Result<(), Fault> {
         let (paused, is_paused) = oneshot::channel();
         let (resume, mut resumed) = oneshot::channel();
-        *self.pause.lock() = Some((round, resume));
+        *self.pause.lock() = Some(Pause { round, resume });
         let transactions = self.transactions.clone();
 
         // The pause must outlast this request, so a job of its own holds the lock. Its time limit
@@ -261,9 +272,9 @@ impl Backup {
 
     /// Fails unless commits have waited ever since the pause of this round.
     fn resume_commits(&self, round: Uuid) -> Result<(), Fault> {
-        let pause = self.pause.lock().take_if(|it| it.0 == round);
+        let pause = self.pause.lock().take_if(|it| it.round == round);
         pause
-            .and_then(|it| it.1.send(()).ok())
+            .and_then(|it| it.resume.send(()).ok())
             .ok_or(Fault::Commits)
     }
 

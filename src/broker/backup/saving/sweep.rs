@@ -10,7 +10,7 @@ use tokio::sync::Notify;
 
 use super::rounds::{Findings, Term};
 use super::service::Backup;
-use crate::catalog::{Catalog, CutName, first_of_each_writer, have_same_writer};
+use crate::catalog::{Catalog, CutName, SortedCuts, first_of_each_writer, have_same_writer};
 use crate::cut::CutId;
 use crate::fault::Fault;
 use barnabas_base::logging::{error, info, warn};
@@ -69,10 +69,9 @@ impl Backup {
         // The store was emptied, or a later coordinator has written to it. Either way the state of
         // this coordinator is no basis for deletions. Its next round reads the store again.
         if is_cut_lost
-            || catalog
-                .cuts
-                .last()
-                .is_some_and(|it| (it.id.generation, it.id.epoch) > (last.id.generation, term.1))
+            || catalog.cuts.last().is_some_and(|it| {
+                (it.id.generation, it.id.epoch) > (last.id.generation, term.epoch)
+            })
         {
             findings.lock().is_outdated = true;
             return Ok(true);
@@ -102,7 +101,11 @@ impl Backup {
         // has run counts instead.
         let has_waited = since.is_some_and(|it| clock::now() - it >= self.retention());
         let horizon = catalog.horizon(since_ms, has_waited);
-        let (mut expired, mut spared, later) = catalog.split_at(horizon, since_ms);
+        let SortedCuts {
+            mut expired,
+            mut spared,
+            later,
+        } = catalog.split_at(horizon, since_ms);
         if let Some(awaited) = self.awaited_cut() {
             spared.extend(expired.extract_if(.., |it| *it == awaited));
         }

@@ -264,7 +264,7 @@ impl<'a, I: Iterator<Item = (i64, &'a DeadRange)>> Builder<'a, I> {
                 }
             }
         }
-        self.count = self.count + 1;
+        self.count += 1;
         self.next_offset = offset.saturating_add(1);
         Some(())
     }

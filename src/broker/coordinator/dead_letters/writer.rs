@@ -14,7 +14,7 @@ use kafka_protocol::messages::{CreateTopicsRequest, TopicName};
 use tokio::sync::Semaphore;
 
 use super::batch::{BATCH_BYTES, BatchRules, DeadRange, LetterBatch, Letters, Originals};
-use crate::leaders::{ImageSource, LeaderConnections, append_locally};
+use crate::leaders::{ImageSource, LeaderConnections, PartitionName, append_locally};
 use crate::share_settings::ShareSettings;
 use crate::share_state::SharePartitionKey;
 use barnabas_base::logging::{info, warn};
@@ -26,9 +26,12 @@ use barnabas_metadata::image::configs::Resource;
 use barnabas_os::clock;
 use barnabas_os::node_denial::NodeDenialLog;
 use barnabas_protocol::error::ErrorCode;
+use barnabas_replica::Fault;
 use barnabas_replica::RejectionReason::{LargerThanSegment, TooLarge};
 use barnabas_replica::manager::ReplicaManager;
 use barnabas_replica::partition::LeaderAppendError::{Rejected, Unavailable};
+use barnabas_replica::partition::Partition;
+use barnabas_replica::partition::remote_reads::RecordSource;
 use barnabas_replica::remote_tier::Access;
 
 const LOGGER: &str = "barnabas::coordinator::dead_letters::writer";
@@ -325,31 +328,7 @@ impl DeadLetterWriter {
         let _permit = self.reads.acquire().await;
         let log = partition.clone();
         let letters = letters.clone();
-        let build = move || {
-            let (reader, first) = source.reader_and_offset();
-            let first = first.max(log.offsets().log_start_offset);
-            let read_bytes = (letters
-                .offsets()
-                .take(BATCH_BYTES / READ_BYTES_PER_LETTER)
-                .count())
-                * READ_BYTES_PER_LETTER;
-            let batches = match log.read_batches_in(reader, first, read_bytes) {
-                // The segment has left the disk meanwhile, so the next attempt downloads it.
-                Ok(batches) if batches.is_empty() && log.is_remote(first) => return Ok(None),
-                Ok(batches) => batches,
-                Err(fault) if fault.is_corruption() || !letters.has_copies => Bytes::new(),
-                Err(fault) => return Err(fault),
-            };
-            let originals = Originals {
-                batches: &batches,
-                inflated_bytes_max: log.reader().config().inflated_bytes_max,
-            };
-            Ok(Some(letters.first_batch(
-                originals,
-                rules,
-                clock::wall_ms(),
-            )))
-        };
+        let build = move || read_and_build(&log, &source, &letters, rules);
         let built = partition.run_blocking_read(build).await;
         built.ok().flatten().ok_or(Failure::NoSource)
     }
@@ -371,7 +350,11 @@ impl DeadLetterWriter {
     }
 
     async fn produce(&self, target: &Target, batch: Bytes) -> Result<(), Failure> {
-        let to = (&*target.name.topic, target.topic_id, target.name.partition);
+        let to = PartitionName {
+            topic: &target.name.topic,
+            topic_id: target.topic_id,
+            index: target.name.partition,
+        };
         let appended = self.leaders.append(target.leader, to, batch, TIMEOUT_MS);
         match appended.await.ok_or(Failure::NoLeader)? {
             Ok(_) => Ok(()),
@@ -385,6 +368,38 @@ impl DeadLetterWriter {
             Err(code) => Err(Failure::Refused(code.message().to_owned())),
         }
     }
+}
+
+/// Reads the originals of the next letters from `source`, and builds their batch. Returns `None` if
+/// the originals must be downloaded first. This blocks on disk I/O.
+fn read_and_build(
+    log: &Partition,
+    source: &RecordSource,
+    letters: &Letters,
+    rules: BatchRules,
+) -> Result<Option<LetterBatch>, Fault> {
+    let (reader, first) = source.reader_and_offset();
+    let first = first.max(log.offsets().log_start_offset);
+    let wanted = letters.offsets().take(BATCH_BYTES / READ_BYTES_PER_LETTER);
+    let read_bytes = wanted.count() * READ_BYTES_PER_LETTER;
+    let batches = match log.read_batches_in(reader, first, read_bytes) {
+        // The segment has left the disk meanwhile, so the next attempt downloads it.
+        Ok(batches) if batches.is_empty() && log.is_remote(first) => return Ok(None),
+        Ok(batches) => batches,
+        // Corrupt originals never become readable, and must not block the group. Letters without
+        // copies can do without the originals in any case.
+        Err(fault) if fault.is_corruption() || !letters.has_copies => Bytes::new(),
+        Err(fault) => return Err(fault),
+    };
+    let originals = Originals {
+        batches: &batches,
+        inflated_bytes_max: log.reader().config().inflated_bytes_max,
+    };
+    Ok(Some(letters.first_batch(
+        originals,
+        rules,
+        clock::wall_ms(),
+    )))
 }
 
 /// How much of the source log is read for each remaining letter, so that a few letters cause no

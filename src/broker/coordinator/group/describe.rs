@@ -5,7 +5,7 @@ use std::sync::Arc;
 use super::machine::{EventContext, GroupMachine};
 use super::requests::{
     DeleteGroups, DescribeGroups, DescribedGroup, GroupSummary, ListGroups, ListedGroup,
-    TopicOffsets,
+    PartitionOffset, TopicOffsets,
 };
 use super::state::group::Group;
 use barnabas_protocol::error::{ErrorCode, Refusal};
@@ -38,12 +38,12 @@ impl GroupMachine {
             let share = self.share(id).map(|it| it.partitions.initialized.clone());
             let topics = self.offsets.current_offsets(id, &image);
             let mut offsets = Vec::from_iter(topics.filter_map(|(topic, offsets)| {
-                TopicOffsets::new(
-                    topic,
-                    offsets
-                        .into_iter()
-                        .map(|(index, offset)| (index, offset, 0)),
-                )
+                let rows = offsets.into_iter().map(|(index, offset)| PartitionOffset {
+                    index,
+                    offset,
+                    finished: 0,
+                });
+                TopicOffsets::new(topic, rows)
             }));
             offsets.shrink_to_fit();
             let uncommitted = group.subscribed_topics().into_iter().filter(|name| {

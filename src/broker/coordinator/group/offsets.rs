@@ -10,8 +10,8 @@ use super::records::{
     GroupRecord, KEY_STRING_BYTES_MAX, NO_EXPIRY, OffsetCommitKey, OffsetCommitValue,
 };
 use super::requests::{
-    CommitOffsets, CommittedPartition, DeleteOffsets, DeleteTopicOffsets, FetchOffsets,
-    FetchedOffset, FetchedTopic, PerPartition, RaiseOffsets, RequestedTopic,
+    CommitOffsets, DeleteOffsets, DeleteTopicOffsets, FetchOffsets, FetchedOffset, FetchedTopic,
+    PerPartition, RaiseOffsets, RequestedTopic,
 };
 use super::state::classic::{ClassicGroup, ClassicGroupState};
 use super::state::group::OffsetCommitter;
@@ -52,10 +52,12 @@ impl GroupMachine {
         ctx.outcome.is_divisible = true;
         let mut committed = Vec::with_capacity(req.topics.len());
         for topic in &req.topics {
-            let commit = |partition: &CommittedPartition| {
+            let mut results = Vec::with_capacity(topic.partitions.len());
+            for partition in &topic.partitions {
                 let metadata = &partition.metadata;
                 if exceeds_utf16_length(metadata, limit) || metadata.len() > max_bytes {
-                    return Err(ErrorCode::OffsetMetadataTooLarge);
+                    results.push(Err(ErrorCode::OffsetMetadataTooLarge));
+                    continue;
                 }
                 let value = OffsetCommitValue {
                     offset: partition.offset,
@@ -72,9 +74,9 @@ impl GroupMachine {
                     Some(producer) => JournalEntry::Transactional(producer, record),
                     None => JournalEntry::Record(record),
                 });
-                Ok(())
-            };
-            committed.push(topic.partitions.iter().map(commit).collect());
+                results.push(Ok(()));
+            }
+            committed.push(results);
         }
         if !lowered.is_empty() {
             self.once_appended(ctx, move |machine, _| machine.remember(&req, lowered));
@@ -146,11 +148,10 @@ impl GroupMachine {
     fn accepts_older_epoch(&self, req: &CommitOffsets) -> bool {
         if let Some(group) = self.streams(&req.group) {
             return req.topics.iter().all(|topic| {
-                let mut partitions = topic
-                    .partitions
-                    .iter()
-                    .map(|it| (&*topic.name, it.partition));
-                partitions.all(|it| group.owns_since(&req.member, it, req.generation))
+                let mut partitions = topic.partitions.iter();
+                partitions.all(|it| {
+                    group.owns_since(&req.member, &topic.name, it.partition, req.generation)
+                })
             });
         }
         let member = self
@@ -220,19 +221,21 @@ impl GroupMachine {
             }
         };
         let image = (self.settings.view)().image;
-        let fetch = |topic: &RequestedTopic| {
-            let fetch = |partition: &i32| {
-                (
-                    *partition,
-                    self.fetch_partition(req, topic, *partition, &image),
-                )
-            };
-            FetchedTopic {
-                name: topic.name.clone(),
-                partitions: topic.partitions.iter().map(fetch).collect(),
-            }
-        };
+        let fetch = |topic| self.fetch_topic(req, topic, &image);
         Ok(topics.iter().map(fetch).collect())
+    }
+
+    fn fetch_topic(
+        &self,
+        req: &FetchOffsets,
+        topic: &RequestedTopic,
+        image: &MetadataImage,
+    ) -> FetchedTopic {
+        let fetch = |index: &i32| (*index, self.fetch_partition(req, topic, *index, image));
+        FetchedTopic {
+            name: topic.name.clone(),
+            partitions: topic.partitions.iter().map(fetch).collect(),
+        }
     }
 
     fn committed_partitions(&self, group: &str) -> Vec<RequestedTopic> {

@@ -59,9 +59,10 @@ impl GroupMachine {
 
     /// Logs the start of a rebalance, or adds a cause to the current one.
     pub(super) fn log_cause(&mut self, ctx: &EventContext, id: &Arc<str>, cause: &Cause) {
-        let (now, Some(group)) = (ctx.now.instant, self.groups.get(id)) else {
+        let Some(group) = self.groups.get(id) else {
             return;
         };
+        let now = ctx.now.instant;
         let protocol = group.kind();
         let reason = cause.reason.text();
         let member = cause.member.as_deref();

@@ -11,7 +11,13 @@ use barnabas_os::clock;
 
 /// The last millisecond in which transactions were decided, and their producers.
 #[derive(Default)]
-pub struct LastDecisions(Mutex<(i64, Vec<ProducerId>)>);
+pub struct LastDecisions(Mutex<Millisecond>);
+
+#[derive(Default)]
+struct Millisecond {
+    time_ms: i64,
+    producers: Vec<ProducerId>,
+}
 
 impl LastDecisions {
     /// Waits for the next millisecond if the producer has decided a transaction in this one.
@@ -28,9 +34,9 @@ impl LastDecisions {
     }
 
     fn with_current<T>(&self, access: impl FnOnce(&mut Vec<ProducerId>) -> T) -> T {
-        let (last_ms, producers) = &mut *self.0.lock();
+        let Millisecond { time_ms, producers } = &mut *self.0.lock();
         let now_ms = clock::wall_ms();
-        if std::mem::replace(last_ms, now_ms) != now_ms {
+        if std::mem::replace(time_ms, now_ms) != now_ms {
             producers.clear();
         }
         access(producers)

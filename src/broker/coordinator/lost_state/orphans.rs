@@ -40,9 +40,10 @@ impl TxnCoordinator {
             let earlier_ends = std::mem::take(&mut ends);
             let mut suspects = Vec::new();
             for partition in partitions {
-                let (Ok(role), log) = (partition.check_leader(-1), partition.reader()) else {
+                let Ok(role) = partition.check_leader(-1) else {
                     continue;
                 };
+                let log = partition.reader();
 
                 // Skip a partition if neither it nor any coordinator can have lost records, or if
                 // its disk hangs. A topic that is being restored has transactions that no

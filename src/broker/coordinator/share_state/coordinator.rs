@@ -27,7 +27,6 @@ use barnabas_os::tasks::Tasks;
 use barnabas_protocol::error::Refusal;
 use barnabas_protocol::records::compress::Codec;
 use barnabas_replica::manager::ReplicaManager;
-use barnabas_replica::partition::Partition;
 use barnabas_state_machine::Now;
 use barnabas_state_machine::handle::WeakHandle;
 
@@ -78,24 +77,24 @@ impl ShareCoordinator {
         let for_keys = image.clone();
         let leader_epoch =
             Arc::new(move |key: &SharePartitionKey| key.leader_epoch_in(&for_keys()));
-        let new_machine = move |partition: &Arc<Partition>| {
-            let log = partition.clone();
-            let settings = Settings {
-                updates_per_snapshot: updates.unsigned_abs(),
-                snapshot_interval,
-                prune_interval,
-                records_per_round: RECORDS_PER_ROUND,
-                leader_epoch: leader_epoch.clone(),
-                batch_bytes_max: Box::new(move || journal::batch_bytes_max(&log)),
-            };
-            StateMachine::new(partition.name.partition, settings)
-        };
+
         let shards = Shards {
             node: NodeId(config.node_id),
             options,
             replicas: replicas.clone(),
             image: Box::new(move || for_shards()),
-            new_machine: Box::new(new_machine),
+            new_machine: Box::new(move |partition| {
+                let log = partition.clone();
+                let settings = Settings {
+                    updates_per_snapshot: updates.unsigned_abs(),
+                    snapshot_interval,
+                    prune_interval,
+                    records_per_round: RECORDS_PER_ROUND,
+                    leader_epoch: leader_epoch.clone(),
+                    batch_bytes_max: Box::new(move || journal::batch_bytes_max(&log)),
+                };
+                StateMachine::new(partition.name.partition, settings)
+            }),
             tasks: tasks.clone(),
             effect_context: Pruner {
                 replicas,

@@ -16,8 +16,8 @@ use super::ranges;
 use super::records::{ShareSnapshotValue, ShareUpdateValue, StateRecord, snapshot_bytes};
 use super::requests::{
     Answer, DeleteState, DeleteTopics, Event, InitializeState, LostTail, NO_COUNT, NO_START_OFFSET,
-    ReadState, ReadSummary, SharePartitionKey, StateSummary, StoredState, WriteState,
-    progress_after,
+    ReadState, ReadSummary, SharePartitionKey, StateProgress, StateSummary, StoredState,
+    WriteState,
 };
 use crate::entry::JournalEntry;
 use barnabas_base::LeaderEpoch;
@@ -243,10 +243,14 @@ impl StateMachine {
             return Err(fenced_state_epoch());
         }
         self.require_partition(&request.key)?;
-        let (start_offset, delivery_complete_count) = progress_after(
-            (value.start_offset, value.delivery_complete_count),
-            &request,
-        );
+        let stored = StateProgress {
+            start_offset: value.start_offset,
+            delivery_complete_count: value.delivery_complete_count,
+        };
+        let StateProgress {
+            start_offset,
+            delivery_complete_count,
+        } = stored.max(request.progress());
         let update = ShareUpdateValue {
             snapshot_epoch: value.snapshot_epoch,
             leader_epoch: value.leader_epoch,

@@ -115,11 +115,23 @@ pub struct WriteState {
     pub batches: Vec<StateBatch>,
 }
 
-/// The start offset and the number of finished records after a write, given both before it.
-pub(super) fn progress_after(before: (i64, i32), write: &WriteState) -> (i64, i32) {
-    // Writes can be repeated or overtaken, so the later progress must be recognized by its value.
-    // The start offset only rises, and while it stays the same, so does the count.
-    before.max((write.start_offset, write.delivery_complete_count))
+/// How far a share partition has come. Of two values, the greater one is the later one.
+///
+/// Writes can be repeated or overtaken, so their order proves nothing. But the start offset only
+/// rises, and while it stays the same, so does the number of finished records above it.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct StateProgress {
+    pub(super) start_offset: i64,
+    pub(super) delivery_complete_count: i32,
+}
+
+impl WriteState {
+    pub(super) fn progress(&self) -> StateProgress {
+        StateProgress {
+            start_offset: self.start_offset,
+            delivery_complete_count: self.delivery_complete_count,
+        }
+    }
 }
 
 /// Deletes the state of a share partition, if there is one.

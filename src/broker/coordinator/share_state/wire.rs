@@ -161,7 +161,10 @@ macro_rules! state_call {
 state_call! {
     InitializeState.key as InitializeShareGroupStateRequest -> (), "initialize share group state";
     request: |key, it| Self { key, state_epoch: it.state_epoch, start_offset: it.start_offset },
-        |call, it| (it.state_epoch, it.start_offset) = (call.state_epoch, call.start_offset);
+        |call, it| {
+            it.state_epoch = call.state_epoch;
+            it.start_offset = call.start_offset;
+        };
     response: |_| (), |(), _| {};
 }
 

@@ -15,7 +15,7 @@ use futures_util::future::BoxFuture;
 use parking_lot::Mutex;
 use tokio::sync::oneshot;
 
-use super::requests::{SharePartitionKey, WriteState, progress_after};
+use super::requests::{SharePartitionKey, WriteState};
 use barnabas_base::{FastMap, NodeId};
 use barnabas_os::tasks::Tasks;
 use barnabas_protocol::error::{ErrorCode, Refusal};
@@ -132,8 +132,9 @@ impl Turn {
         while let Some((Some(next), sender)) = queue
             .pop_front_if(|(next, _)| next.as_ref().is_some_and(|next| can_merge(&merged, next)))
         {
-            (merged.start_offset, merged.delivery_complete_count) =
-                progress_after((merged.start_offset, merged.delivery_complete_count), &next);
+            let progress = merged.progress().max(next.progress());
+            merged.start_offset = progress.start_offset;
+            merged.delivery_complete_count = progress.delivery_complete_count;
             merged.batches.extend(next.batches);
             senders.push(sender);
         }

@@ -65,7 +65,7 @@ pub struct TxnMachine {
     unmarked: BTreeMap<Arc<str>, Vec<TopicPartition>>,
     /// When each open transaction was first seen by the check for timeouts. That is a monotonic
     /// time, so a transaction times out even if the wall clock is set back.
-    first_checks: BTreeMap<Arc<str>, (i64, Instant)>,
+    first_checks: BTreeMap<Arc<str>, FirstCheck>,
     timers: Timers<Deadline>,
     /// The markers of the transactions that an earlier coordinator has prepared.
     inherited: Vec<WriteMarkers>,
@@ -74,6 +74,13 @@ pub struct TxnMachine {
     /// may be in a transaction with partitions that are not recorded here. The value is the time at
     /// which such a transaction would time out.
     unconfirmed: BTreeMap<Arc<str>, Instant>,
+}
+
+/// The first check for timeouts that has seen an open transaction.
+struct FirstCheck {
+    /// The start of that transaction, which distinguishes it from later ones of its producer.
+    started_ms: i64,
+    at: Instant,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
@@ -303,16 +310,23 @@ impl TxnMachine {
             if stored.state != TxnState::Ongoing {
                 continue;
             }
-            let same = earlier.get(id).filter(|it| it.0 == stored.started_ms);
-            let first_check = same.map_or(step.now.instant, |it| it.1);
+            let same = earlier
+                .get(id)
+                .filter(|it| it.started_ms == stored.started_ms);
+            let first_check = same.map_or(step.now.instant, |it| it.at);
             let seen_ms = (step.now.instant - first_check).as_millis();
             let age_ms = step
                 .now
                 .age_ms(stored.started_ms)
                 .max(seen_ms.try_into().unwrap_or(0));
             late.extend((age_ms > stored.timeout_ms.into()).then(|| id.clone()));
-            self.first_checks
-                .insert(id.clone(), (stored.started_ms, first_check));
+            self.first_checks.insert(
+                id.clone(),
+                FirstCheck {
+                    started_ms: stored.started_ms,
+                    at: first_check,
+                },
+            );
         }
         if !self.first_checks.is_empty() {
             self.schedule_checks(step.now);

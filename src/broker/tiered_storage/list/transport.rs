@@ -16,7 +16,7 @@ use crate::fault::Fault;
 use barnabas_base::{LeaderEpoch, NodeId, TopicId};
 use barnabas_client::names::topic_name;
 use barnabas_client::{LATEST, UpToKafka41};
-use barnabas_coordinator::leaders::{LeaderConnections, append_locally};
+use barnabas_coordinator::leaders::{LeaderConnections, PartitionName, append_locally};
 use barnabas_log::fault::WithPath;
 use barnabas_log::read::{LookupResult, ReadRange};
 use barnabas_metadata::names::REMOTE_LOG_METADATA_TOPIC;
@@ -184,7 +184,11 @@ impl Transport {
     /// be committed nevertheless.
     pub(super) async fn append(&self, target: &Target, batch: Bytes) -> Result<i64, Fault> {
         if target.leader != self.node {
-            let to = (REMOTE_LOG_METADATA_TOPIC, target.topic, target.index);
+            let to = PartitionName {
+                topic: REMOTE_LOG_METADATA_TOPIC,
+                topic_id: target.topic,
+                index: target.index,
+            };
             let result = self
                 .leaders
                 .append(target.leader, to, batch, APPEND_TIMEOUT_MS)

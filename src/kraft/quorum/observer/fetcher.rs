@@ -58,7 +58,7 @@ pub(crate) struct Observer<C> {
 
 impl<C: LogCopy> Observer<C> {
     pub(crate) fn new(shared: Arc<Shared>, log: C) -> Self {
-        let (_, epoch) = log.end();
+        let epoch = log.end().epoch;
         Self {
             shared,
             log,
@@ -199,7 +199,10 @@ impl<C: LogCopy> Observer<C> {
             let partition = partition.ok_or(FetchInterruption::Invalid("it has no partition"))?;
             let leader = NodeId(partition.current_leader.leader_id.0);
             // A controller that lags may name an older epoch than the local log has.
-            self.epoch = partition.current_leader.leader_epoch.max(self.log.end().1);
+            self.epoch = partition
+                .current_leader
+                .leader_epoch
+                .max(self.log.end().epoch);
             let advertised = self.address_of(leader, &response.node_endpoints);
             if let Err(refused) = check_code(partition.error_code) {
                 // A controller that does not lead refuses the fetch, and may name the leader.
@@ -287,10 +290,10 @@ impl<C: LogCopy> Observer<C> {
             };
             return self.fetch_snapshot(source, id, connection).await;
         }
-        let (offset, last_epoch) = self.log.end();
+        let end = self.log.end();
         let records = partition.records.clone().unwrap_or_default();
         // Kafka cuts the last batch of a response at the size limit.
-        let (batches, _) = check_batches(&records, offset, last_epoch..=self.epoch)
+        let (batches, _) = check_batches(&records, end.offset, end.epoch..=self.epoch)
             .map_err(FetchInterruption::Invalid)?;
         self.log.append(source, &records, &batches).await
     }
@@ -336,11 +339,11 @@ impl<C: LogCopy> Observer<C> {
 
     fn fetch_request(&self, version: i16, wait: Duration) -> FetchRequest {
         let settings = &self.shared.settings;
-        let (offset, last_epoch) = self.log.end();
+        let end = self.log.end();
         let mut partition = FetchPartition::default()
             .with_current_leader_epoch(self.epoch)
-            .with_fetch_offset(offset)
-            .with_last_fetched_epoch(last_epoch)
+            .with_fetch_offset(end.offset)
+            .with_last_fetched_epoch(end.epoch)
             .with_replica_directory_id(settings.directory_id.0.into())
             .with_high_watermark(self.log.committed_offset());
         if C::NEEDS_LEADER_LOG {

@@ -5,6 +5,7 @@ use bytes::Bytes;
 use crate::fault::Fault;
 use crate::rpc::wire::LeaderLog;
 use crate::shared::LeaderAndEpoch;
+use crate::storage::eligibility::EpochAndOffset;
 use crate::storage::snapshot::{SnapshotContent, SnapshotId};
 use barnabas_client::{ClientError, HostAndPort};
 use barnabas_protocol::error::ErrorCode;
@@ -16,7 +17,7 @@ pub(crate) trait LogCopy {
     const NEEDS_LEADER_LOG: bool;
 
     /// The offset of the next fetch, and the leader epoch of the batch before it.
-    fn end(&self) -> (i64, i32);
+    fn end(&self) -> EpochAndOffset;
 
     /// The offset up to which this copy is known to be committed.
     fn committed_offset(&self) -> i64;

@@ -11,6 +11,7 @@ use crate::fault::{Fault, IoContext};
 use crate::metadata_loader::MetadataLoader;
 use crate::settings::FETCH_BYTES_MAX;
 use crate::shared::{LeaderAndEpoch, Shared};
+use crate::storage::eligibility::EpochAndOffset;
 use crate::storage::reserve::with_reserve;
 use crate::storage::retention;
 use crate::storage::snapshot::{self, SnapshotContent, SnapshotHeader, SnapshotId};
@@ -79,7 +80,7 @@ impl ObserverLog {
         let start = log.log_start().offset;
         let own_end = log
             .end_offset_for_epoch(epoch)
-            .map_or(start, |(_, end)| end);
+            .map_or(start, |it| it.offset);
         let offset = own_end.min(end_offset);
         let applied = self.applied_offset();
 
@@ -181,7 +182,8 @@ impl ObserverLog {
     fn applied_voters(&self) -> VoterInfo {
         let log = self.shared.log.lock();
         let index = log.index_of_offset(self.applied_offset()).checked_sub(1);
-        log.voter_history().at(index).1.clone()
+        let (_, voters) = log.voter_history().at(index);
+        voters.clone()
     }
 
     fn move_log_start(&self) -> Result<(), Fault> {
@@ -211,9 +213,12 @@ impl ObserverLog {
 impl LogCopy for ObserverLog {
     const NEEDS_LEADER_LOG: bool = false;
 
-    fn end(&self) -> (i64, i32) {
+    fn end(&self) -> EpochAndOffset {
         let log = self.shared.log.lock();
-        (log.end_offset(), log.last_epoch())
+        EpochAndOffset {
+            epoch: log.last_epoch(),
+            offset: log.end_offset(),
+        }
     }
 
     fn committed_offset(&self) -> i64 {
@@ -234,9 +239,9 @@ impl LogCopy for ObserverLog {
         _records: &Bytes,
         batches: &[Batch<'_>],
     ) -> Result<(), FetchInterruption> {
-        let (offset, _) = self.end();
+        let offset = self.end().offset;
         self.append_and_apply(batches, source.high_watermark)?;
-        let records = self.end().0.abs_diff(offset);
+        let records = self.end().offset.abs_diff(offset);
         self.shared.counts().fetched_records += records;
         Ok(())
     }

@@ -67,10 +67,10 @@ impl AppendBatchesResponse {
         match response {
             AppendEntriesResponse::Success => {}
             AppendEntriesResponse::PartialSuccess(matched) => {
-                out.outcome = 1;
+                out.outcome = Self::PARTIAL_SUCCESS;
                 out.matched = EntryPosition::new(*matched, log);
             }
-            AppendEntriesResponse::Conflict => out.outcome = 2,
+            AppendEntriesResponse::Conflict => out.outcome = Self::CONFLICT,
             AppendEntriesResponse::HigherVote(vote) => out = Self::with_later_vote(vote.into()),
         }
         out
@@ -78,9 +78,9 @@ impl AppendBatchesResponse {
 
     pub(crate) fn to_raft(&self) -> AppendEntriesResponse<i32> {
         match self.outcome {
-            0 => AppendEntriesResponse::Success,
-            1 => AppendEntriesResponse::PartialSuccess(self.matched.entry_id()),
-            2 => AppendEntriesResponse::Conflict,
+            Self::SUCCESS => AppendEntriesResponse::Success,
+            Self::PARTIAL_SUCCESS => AppendEntriesResponse::PartialSuccess(self.matched.entry_id()),
+            Self::CONFLICT => AppendEntriesResponse::Conflict,
             _ => AppendEntriesResponse::HigherVote(self.vote.to_later_vote()),
         }
     }

@@ -25,6 +25,7 @@ use crate::rpc::wire::{
     PreVoteResponse, RequestHeader, VoteState, VoterRequest,
 };
 use crate::shared::{LeaderAndEpoch, Shared};
+use crate::storage::eligibility::EpochAndOffset;
 use crate::storage::snapshot::{SnapshotContent, SnapshotId};
 use barnabas_base::logging::warn;
 use barnabas_base::{NodeId, Uuid};
@@ -273,9 +274,12 @@ fn vote_of(source: &FetchSource) -> VoteState {
 impl LogCopy for RaftCopy {
     const NEEDS_LEADER_LOG: bool = true;
 
-    fn end(&self) -> (i64, i32) {
+    fn end(&self) -> EpochAndOffset {
         let last = self.last_fetched();
-        (last.end_offset.max(0), last.epoch.max(0))
+        EpochAndOffset {
+            epoch: last.epoch.max(0),
+            offset: last.end_offset.max(0),
+        }
     }
 
     fn committed_offset(&self) -> i64 {

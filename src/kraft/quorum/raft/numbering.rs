@@ -50,8 +50,8 @@ impl BatchPlace {
 
 /// The last batch of this log that ends at or before `offset`.
 pub(super) fn last_before(offset: i64, log: &MetadataLog) -> Option<EntryId> {
-    let (index, epoch) = log.index_and_epoch_before(offset)?;
-    Some(log_id(epoch, index))
+    let last = log.index_and_epoch_before(offset)?;
+    Some(log_id(last.epoch, last.index))
 }
 
 /// Chooses the Raft index for the last batch of a snapshot that replaces this log.

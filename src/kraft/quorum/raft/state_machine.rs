@@ -42,7 +42,7 @@ impl StateMachine {
         let before = shared.log.lock().index_and_epoch_before(end);
         shared.high_watermark.send_replace(end);
         Self {
-            applied: before.map(|(index, epoch)| log_id(epoch, index)),
+            applied: before.map(|it| log_id(it.epoch, it.index)),
             shared,
             loader,
             bytes_since_snapshot: 0,
@@ -182,7 +182,7 @@ fn newest_snapshot(shared: &Shared) -> Result<Option<Snapshot<RaftTypes>>, Fault
         return Ok(None);
     };
     let before = shared.log.lock().index_and_epoch_before(id.end_offset);
-    let last = before.map(|(index, epoch)| log_id(epoch, index));
+    let last = before.map(|it| log_id(it.epoch, it.index));
     Ok(Some(raft_snapshot(id, last, members_at(shared, last))))
 }
 

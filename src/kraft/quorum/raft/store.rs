@@ -23,7 +23,7 @@ use super::errors::storage_result;
 use crate::fault::{Fault, IoContext};
 use crate::shared::Shared;
 use crate::storage::control;
-use crate::storage::log::MetadataLog;
+use crate::storage::log::{IndexAndEpoch, MetadataLog};
 use crate::storage::state_files::{
     ElectionState, LogStart, LogStartFile, QuorumState, QuorumStateFormat,
 };
@@ -257,7 +257,7 @@ impl RaftLogStorage<RaftTypes> for LogStore {
 
     async fn get_log_state(&mut self) -> Result<LogState<RaftTypes>, StorageError> {
         let log = self.shared.log.lock();
-        let id = |(index, epoch)| log_id(epoch, index);
+        let id = |it: IndexAndEpoch| log_id(it.epoch, it.index);
         Ok(LogState {
             last_purged_log_id: log.purged_index_and_epoch().map(id),
             last_log_id: log.last_index_and_epoch().map(id),

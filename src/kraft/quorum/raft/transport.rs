@@ -237,7 +237,7 @@ impl VoterClient {
         }
         self.acknowledged_offset = self.log_position(last_entry).end_offset.max(0);
         let newest = self.peers.shared.log.lock().last_index_and_epoch();
-        let has_whole_log = last_entry.map(|id| id.index) >= newest.map(|(index, _)| index);
+        let has_whole_log = last_entry.map(|id| id.index) >= newest.map(|it| it.index);
         self.peers.record_append(self.voter, has_whole_log);
     }
 

@@ -302,8 +302,8 @@ async fn purge_and_delete_expired(running: &RunningVoter) -> Result<(), Fault> {
     let ids = snapshot::list(shared.disk, &shared.dir)?;
     let first = retention::log_start_snapshot(&ids);
     let last = first.and_then(|id| shared.log.lock().index_and_epoch_before(id.end_offset));
-    if let Some((index, _)) = last {
-        let purged = running.raft.trigger().purge_log(index).await;
+    if let Some(last) = last {
+        let purged = running.raft.trigger().purge_log(last.index).await;
         purged.map_err(consensus_fault)?;
     }
     let cleaned = tasks::spawn_blocking(move || shared.delete_expired()).await;

@@ -40,7 +40,14 @@ pub struct MetadataCopy {
     pub(super) rebuilds: i32,
     pub(super) voter_info: VoterInfo,
     /// The leader epoch and the checksum of each batch, by its end offset.
-    batches: HashMap<i64, (i32, u32)>,
+    batches: HashMap<i64, BatchIdentity>,
+}
+
+/// What two batches with the same end offset share if they are the same batch.
+#[derive(Debug, PartialEq, Eq)]
+struct BatchIdentity {
+    epoch: i32,
+    checksum: u32,
 }
 
 impl MetadataCopy {
@@ -101,7 +108,7 @@ struct CopyReader {
     loader: MetadataLoader,
     snapshot_end: i64,
     voters: VoterHistory,
-    batches: HashMap<i64, (i32, u32)>,
+    batches: HashMap<i64, BatchIdentity>,
     damage: Vec<String>,
 }
 
@@ -174,8 +181,11 @@ impl CopyReader {
         if end >= applied && header.partition_leader_epoch < self.loader.position().id.epoch {
             return;
         }
-        self.batches
-            .insert(end, (header.partition_leader_epoch, header.crc));
+        let identity = BatchIdentity {
+            epoch: header.partition_leader_epoch,
+            checksum: header.crc,
+        };
+        self.batches.insert(end, identity);
         if end > applied {
             self.voters.append(end.cast_unsigned(), batch);
             new.push(batch.bytes().to_vec());

@@ -72,11 +72,15 @@ impl Rebuild<'_> {
         let rebuilds = self.highest(|copy| copy.rebuilds) + 1;
         replace_log(
             disk,
-            (data_dir, directory),
-            (id, rebuilds),
-            &header,
-            &self.records(),
-            &self.voters,
+            data_dir,
+            directory,
+            &NewLog {
+                id,
+                rebuilds,
+                header,
+                records: self.records(),
+                voters: &self.voters,
+            },
         )
     }
 
@@ -125,7 +129,8 @@ impl Rebuild<'_> {
 /// already.
 pub fn found_quorum(
     disk: Disk,
-    dir: (&Path, DirectoryId),
+    data_dir: &Path,
+    directory: DirectoryId,
     image: &MetadataImage,
     end_offset: i64,
     voters: &[NodeId],
@@ -140,7 +145,14 @@ pub fn found_quorum(
         voters: static_voters(voters),
         metadata_version: image.features.metadata_version(),
     };
-    let former = replace_log(disk, dir, (id, rebuilds), &header, &image.records(), voters)?;
+    let log = NewLog {
+        id,
+        rebuilds,
+        header,
+        records: image.records(),
+        voters,
+    };
+    let former = replace_log(disk, data_dir, directory, &log)?;
     disk.remove_dir_all(&former).context("remove", &former)
 }
 
@@ -152,15 +164,30 @@ fn static_voters(voters: &[NodeId]) -> VoterInfo {
     }
 }
 
-/// Replaces the log by a snapshot of `records`, and returns the directory with the former files.
+/// A metadata log that consists of one snapshot.
+struct NewLog<'a> {
+    id: SnapshotId,
+    /// The number of rebuilds of the quorum, including this one.
+    rebuilds: i32,
+    header: SnapshotHeader,
+    records: Vec<Record>,
+    voters: &'a [NodeId],
+}
+
+/// Replaces the log by a new one, and returns the directory with the former files.
 fn replace_log(
     disk: Disk,
-    (data_dir, directory): (&Path, DirectoryId),
-    (id, rebuilds): (SnapshotId, i32),
-    header: &SnapshotHeader,
-    records: &[Record],
-    voters: &[NodeId],
+    data_dir: &Path,
+    directory: DirectoryId,
+    log: &NewLog<'_>,
 ) -> Result<PathBuf, Fault> {
+    let &NewLog {
+        id,
+        rebuilds,
+        ref header,
+        ref records,
+        voters,
+    } = log;
     let dir = data_dir.join(PARTITION_DIR);
     disk.create_dir_all(&dir).context("create", &dir)?;
 
@@ -190,31 +217,34 @@ fn replace_log(
 /// Copies the log in `dir` into a directory within it, which `quorum rebuild --from` can read.
 pub(crate) fn keep_copy(disk: Disk, dir: &Path, replaced_at: i64) -> std::io::Result<PathBuf> {
     let kept = dir.join(format!("replaced-at-{replaced_at}"));
-    let log = kept.join(PARTITION_DIR);
-    let copy = || {
-        disk.create_dir_all(&log)?;
-        for entry in disk
-            .list(dir)?
-            .iter()
-            .filter(|it| !it.is_dir && it.name != reserve::FILE)
-        {
-            let from = disk.open(&dir.join(&entry.name), OpenMode::Read)?;
-            let to = disk.open(&log.join(&entry.name), OpenMode::Write)?;
-            let mut buffer = vec![0; 1 << 16];
-            let mut position = 0;
-            while let len @ 1.. = from.read_at(&mut buffer, position)? {
-                to.write_all_at(&buffer[..len], position)?;
-                position += len as u64;
-            }
-            to.sync_data()?;
-        }
-        [&log, &kept, dir]
-            .into_iter()
-            .try_for_each(|it| disk.sync_dir(it))
-    };
-    // On a full disk, the new snapshot needs the space more.
-    copy().inspect_err(|_| drop(disk.remove_dir_all(&kept)))?;
+
+    // A partial copy is removed, because on a full disk the new snapshot needs that space.
+    copy_log(disk, dir, &kept).inspect_err(|_| drop(disk.remove_dir_all(&kept)))?;
     Ok(kept)
+}
+
+/// Copies the files of the log in `dir` into the data directory `kept`, and syncs them.
+fn copy_log(disk: Disk, dir: &Path, kept: &Path) -> std::io::Result<()> {
+    let log = kept.join(PARTITION_DIR);
+    disk.create_dir_all(&log)?;
+    for entry in disk
+        .list(dir)?
+        .iter()
+        .filter(|it| !it.is_dir && it.name != reserve::FILE)
+    {
+        let from = disk.open(&dir.join(&entry.name), OpenMode::Read)?;
+        let to = disk.open(&log.join(&entry.name), OpenMode::Write)?;
+        let mut buffer = vec![0; 1 << 16];
+        let mut position = 0;
+        while let len @ 1.. = from.read_at(&mut buffer, position)? {
+            to.write_all_at(&buffer[..len], position)?;
+            position += len as u64;
+        }
+        to.sync_data()?;
+    }
+    [&log, kept, dir]
+        .into_iter()
+        .try_for_each(|it| disk.sync_dir(it))
 }
 
 /// Moves all files but the new snapshot into a directory within `dir`, which nothing reads.

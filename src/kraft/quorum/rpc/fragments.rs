@@ -43,7 +43,9 @@ impl FragmentSize {
 /// The fragments of one request that have arrived. Its memory grows only with their bytes.
 #[derive(Debug, Default)]
 pub(crate) struct Reassembly {
-    size_and_checksum: (i64, i64),
+    /// The size and the checksum of the whole request, which together identify it.
+    size: i64,
+    checksum: i64,
     bytes: Vec<u8>,
 }
 
@@ -59,10 +61,10 @@ pub(crate) enum Reassembled {
 impl Reassembly {
     /// Adds a fragment if it continues the request. A fragment of another request replaces it.
     pub(crate) fn add(&mut self, fragment: &FragmentRequest) -> Reassembled {
-        let size_and_checksum = (fragment.size, fragment.checksum);
-        if self.size_and_checksum != size_and_checksum {
+        if self.size != fragment.size || self.checksum != fragment.checksum {
             *self = Self {
-                size_and_checksum,
+                size: fragment.size,
+                checksum: fragment.checksum,
                 bytes: Vec::new(),
             };
         }

@@ -126,25 +126,29 @@ impl Peers {
     /// them. `None` until every other voter has responded to this process.
     pub(crate) fn identified_voters(&self) -> Option<Members> {
         let settings = &self.shared.settings;
-        let identify = |id: &NodeId| {
-            let directory = if *id == settings.node_id {
-                settings.directory_id.0
-            } else {
-                self.activity(*id).directory?
-            };
-            let endpoints = match settings.voter_addresses.get(id) {
-                // Several voters are known to reach each other at the configured addresses.
-                Some(address) if settings.voters.len() > 1 => vec![VoterEndpoint {
-                    name: settings.connector.listener_name().to_owned(),
-                    host: address.host.clone(),
-                    port: address.port,
-                }],
-                Some(_) | None => settings.endpoints.clone(),
-            };
-            Some((id.0, Member::new(directory, endpoints)))
-        };
+        let identify = |id: &NodeId| Some((id.0, self.identified_voter(*id)?));
         let members: Option<BTreeMap<_, _>> = settings.voters.iter().map(identify).collect();
         members.filter(|it| !it.is_empty()).map(Members::from)
+    }
+
+    /// The directory id and the listeners of one voter; `None` if it has not responded yet.
+    fn identified_voter(&self, id: NodeId) -> Option<Member> {
+        let settings = &self.shared.settings;
+        let directory = if id == settings.node_id {
+            settings.directory_id.0
+        } else {
+            self.activity(id).directory?
+        };
+        let endpoints = match settings.voter_addresses.get(&id) {
+            // Several voters are known to reach each other at the configured addresses.
+            Some(address) if settings.voters.len() > 1 => vec![VoterEndpoint {
+                name: settings.connector.listener_name().to_owned(),
+                host: address.host.clone(),
+                port: address.port,
+            }],
+            Some(_) | None => settings.endpoints.clone(),
+        };
+        Some(Member::new(directory, endpoints))
     }
 
     /// Ends the delays before failed appends are sent again.

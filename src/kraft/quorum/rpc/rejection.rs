@@ -95,7 +95,13 @@ impl RejectedRequest {
 
 /// The rejections that were logged lately.
 #[derive(Default)]
-pub(crate) struct RejectionLog(VecDeque<(Instant, IpAddr, String)>);
+pub(crate) struct RejectionLog(VecDeque<LoggedRejection>);
+
+struct LoggedRejection {
+    at: Instant,
+    sender: IpAddr,
+    reason: String,
+}
 
 impl RejectionLog {
     pub(crate) fn log(&mut self, peer: SocketAddr, rejection: &RejectedRequest) {
@@ -105,14 +111,18 @@ impl RejectionLog {
         }
         let now = clock::now();
         let reason = rejection.to_string();
-        self.0.retain(|(logged, ..)| now < *logged + REPEAT_AFTER);
-        let is_same = |(_, ip, text): &(_, IpAddr, String)| *ip == peer.ip() && *text == reason;
+        self.0.retain(|it| now < it.at + REPEAT_AFTER);
+        let is_same = |it: &LoggedRejection| it.sender == peer.ip() && it.reason == reason;
         if self.0.iter().any(is_same) {
             return;
         }
         warn!(%peer, %reason, "the request of a controller is refused");
         self.0.truncate(REMEMBERED_MAX - 1);
-        self.0.push_front((now, peer.ip(), reason));
+        self.0.push_front(LoggedRejection {
+            at: now,
+            sender: peer.ip(),
+            reason,
+        });
     }
 }
 

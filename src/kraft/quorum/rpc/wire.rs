@@ -295,10 +295,16 @@ impl VoteState {
 }
 
 impl AppendBatchesResponse {
+    // The values of `outcome`.
+    pub(crate) const SUCCESS: i8 = 0;
+    pub(crate) const PARTIAL_SUCCESS: i8 = 1;
+    pub(crate) const CONFLICT: i8 = 2;
+    const LATER_VOTE: i8 = 3;
+
     /// The response of a voter whose vote ends the leadership of the sender.
     pub(crate) fn with_later_vote(vote: VoteState) -> Self {
         Self {
-            outcome: 3,
+            outcome: Self::LATER_VOTE,
             vote,
             ..Self::default()
         }

@@ -12,6 +12,7 @@ use std::sync::Arc;
 
 use bytes::{BufMut, Bytes, BytesMut};
 
+use super::eligibility::EpochAndOffset;
 use super::members::Members;
 use super::reserve::{self, with_reserve};
 use super::scan::{self, ExpectedBatch};
@@ -47,19 +48,33 @@ pub(crate) struct BatchPosition {
     pub(crate) checksum: u32,
 }
 
+/// A leader epoch, and the offset of its first batch.
+#[derive(Clone, Copy, Debug)]
+struct EpochStart {
+    epoch: i32,
+    offset: i64,
+}
+
+/// The Raft index and the leader epoch of a batch, from which its log id is built.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct IndexAndEpoch {
+    pub(crate) index: u64,
+    pub(crate) epoch: i32,
+}
+
 #[derive(Debug)]
 pub(crate) struct MetadataLog {
     config: MetadataLogConfig,
     /// Segments before the log start. They are never read; their files are kept only for retention.
     archived: VecDeque<FileSize>,
     /// The leader epochs that started in archived segments, with their start offsets.
-    archived_epochs: Vec<(i32, i64)>,
+    archived_epochs: Vec<EpochStart>,
     /// The retention limit: archived segments that end before this offset are deleted.
     retained_from: i64,
     segments: Vec<MetadataSegment>,
     log_start: LogStart,
     positions: VecDeque<BatchPosition>,
-    epochs: Vec<(i32, i64)>,
+    epochs: Vec<EpochStart>,
     end_offset: i64,
     voters: VoterHistory,
     must_roll_next: bool,
@@ -202,7 +217,10 @@ impl MetadataLog {
     /// Adds a batch at the end of the log to the state in memory.
     fn track_batch(&mut self, position: BatchPosition, batch: &Batch<'_>) {
         if position.epoch > self.last_epoch() || self.epochs.is_empty() {
-            self.epochs.push((position.epoch, position.base_offset));
+            self.epochs.push(EpochStart {
+                epoch: position.epoch,
+                offset: position.base_offset,
+            });
         }
         self.voters.append(self.next_index(), batch);
         self.end_offset = position.last_offset + 1;
@@ -317,7 +335,7 @@ impl MetadataLog {
         let kept = usize::try_from(index - self.log_start.index).expect("index >= log start");
         self.positions.truncate(kept);
         self.voters.truncate(index);
-        self.epochs.retain(|(_, start)| *start < place.base_offset);
+        self.epochs.retain(|it| it.offset < place.base_offset);
         self.end_offset = place.base_offset;
         self.reopen_segment(old.base_offset)?;
         self.write_epoch_checkpoint()?;
@@ -440,10 +458,13 @@ impl MetadataLog {
 
     /// Finds the last batch that ends at or before `offset`, which may be just before the log
     /// start.
-    pub(crate) fn index_and_epoch_before(&self, offset: i64) -> Option<(u64, i32)> {
+    pub(crate) fn index_and_epoch_before(&self, offset: i64) -> Option<IndexAndEpoch> {
         let index = self.index_of_offset(offset).checked_sub(1)?;
         match self.position_of(index) {
-            Some(batch) => Some((index, batch.epoch)),
+            Some(batch) => Some(IndexAndEpoch {
+                index,
+                epoch: batch.epoch,
+            }),
             None => self.purged_index_and_epoch(),
         }
     }
@@ -451,21 +472,27 @@ impl MetadataLog {
     /// Returns whether a batch with the leader epoch of this log start ends exactly there.
     pub(crate) fn has_batch_ending_at(&self, log_start: &LogStart) -> bool {
         let before = self.index_and_epoch_before(log_start.offset);
-        before.is_some_and(|(index, epoch)| {
+        before.is_some_and(|IndexAndEpoch { index, epoch }| {
             epoch == log_start.epoch && self.end_offset_of(index) == Some(log_start.offset)
         })
     }
 
     /// Returns the Raft index and leader epoch of the last batch before the log start.
-    pub(crate) fn purged_index_and_epoch(&self) -> Option<(u64, i32)> {
+    pub(crate) fn purged_index_and_epoch(&self) -> Option<IndexAndEpoch> {
         let index = self.log_start.index.checked_sub(1)?;
-        Some((index, self.log_start.epoch))
+        Some(IndexAndEpoch {
+            index,
+            epoch: self.log_start.epoch,
+        })
     }
 
     /// Returns the Raft index and leader epoch of the newest batch, even if only a snapshot has it.
-    pub(crate) fn last_index_and_epoch(&self) -> Option<(u64, i32)> {
+    pub(crate) fn last_index_and_epoch(&self) -> Option<IndexAndEpoch> {
         match self.positions.back() {
-            Some(place) => Some((self.next_index() - 1, place.epoch)),
+            Some(place) => Some(IndexAndEpoch {
+                index: self.next_index() - 1,
+                epoch: place.epoch,
+            }),
             None => self.purged_index_and_epoch(),
         }
     }
@@ -491,7 +518,7 @@ impl MetadataLog {
 
     /// The leader epoch of the first batch in the files.
     pub(crate) fn first_epoch(&self) -> Option<i32> {
-        self.epochs.first().map(|(epoch, _)| *epoch)
+        self.epochs.first().map(|it| it.epoch)
     }
 
     pub(crate) fn end_offset(&self) -> i64 {
@@ -501,14 +528,18 @@ impl MetadataLog {
     /// The leader epoch of the newest batch.
     pub(crate) fn last_epoch(&self) -> i32 {
         let last = self.epochs.last();
-        last.map_or(self.log_start.epoch, |(epoch, _)| *epoch)
+        last.map_or(self.log_start.epoch, |it| it.epoch)
     }
 
-    pub(crate) fn end_offset_for_epoch(&self, epoch: i32) -> Option<(i32, i64)> {
-        let known = self.epochs.partition_point(|(start, _)| *start <= epoch);
-        let (found, _) = self.epochs.get(known.checked_sub(1)?)?;
+    /// The latest epoch of this log up to `epoch`, and the offset at which it ends.
+    pub(crate) fn end_offset_for_epoch(&self, epoch: i32) -> Option<EpochAndOffset> {
+        let known = self.epochs.partition_point(|it| it.epoch <= epoch);
+        let found = self.epochs.get(known.checked_sub(1)?)?;
         let next = self.epochs.get(known);
-        Some((*found, next.map_or(self.end_offset, |(_, start)| *start)))
+        Some(EpochAndOffset {
+            epoch: found.epoch,
+            offset: next.map_or(self.end_offset, |it| it.offset),
+        })
     }
 
     pub(crate) fn newest_file(&self) -> Arc<File> {
@@ -580,13 +611,13 @@ impl MetadataLog {
 
     /// The leader epochs of the archived and the loaded segments. An epoch that began in an
     /// archived segment and continues in the loaded ones keeps its earlier start.
-    fn all_epochs(&self) -> Vec<(i32, i64)> {
+    fn all_epochs(&self) -> Vec<EpochStart> {
         let mut epochs = self.archived_epochs.clone();
-        if let Some((first, start)) = self.epochs.first() {
-            epochs.retain(|(epoch, began)| epoch <= first && began < start);
+        if let Some(first) = self.epochs.first() {
+            epochs.retain(|it| it.epoch <= first.epoch && it.offset < first.offset);
         }
-        let last = epochs.last().map(|(epoch, _)| *epoch);
-        let newer = self.epochs.iter().filter(|(epoch, _)| Some(*epoch) > last);
+        let last = epochs.last().map(|it| it.epoch);
+        let newer = self.epochs.iter().filter(|it| Some(it.epoch) > last);
         epochs.extend(newer);
         epochs
     }
@@ -595,8 +626,8 @@ impl MetadataLog {
     pub(crate) fn write_epoch_checkpoint(&self) -> Result<(), Fault> {
         let epochs = self.all_epochs();
         let mut text = format!("0\n{}\n", epochs.len());
-        for (epoch, start) in epochs {
-            text.push_str(&format!("{epoch} {start}\n"));
+        for EpochStart { epoch, offset } in epochs {
+            text.push_str(&format!("{epoch} {offset}\n"));
         }
         self.write_file(EPOCHS, text.as_bytes())
     }
@@ -616,10 +647,13 @@ impl MetadataLog {
 }
 
 /// Parses the leader epochs and their start offsets; a corrupt file gives an empty list.
-fn parse_epoch_checkpoint(text: &str) -> Vec<(i32, i64)> {
+fn parse_epoch_checkpoint(text: &str) -> Vec<EpochStart> {
     let entry = |line: &str| {
         let (epoch, start) = line.split_once(' ')?;
-        Some((epoch.parse().ok()?, start.parse().ok()?))
+        Some(EpochStart {
+            epoch: epoch.parse().ok()?,
+            offset: start.parse().ok()?,
+        })
     };
     let entries: Option<_> = text.lines().skip(2).map(entry).collect();
     entries.unwrap_or_default()

@@ -146,7 +146,10 @@ fn apply_log_start(
     disk: Disk,
     dir: &Path,
 ) -> Result<(), Fault> {
-    let (log_start, replaces_log) = choose_log_start(log, saved, newest);
+    let ChosenStart {
+        log_start,
+        replaces_log,
+    } = choose_log_start(log, saved, newest);
     let start = log_start.offset;
     // The records before the log start exist only in a snapshot. Without one that reaches the
     // start, the image would silently lack them.
@@ -184,12 +187,19 @@ fn write_if_changed(
     }
 }
 
-/// Returns the start of the Raft log, and whether the existing log files must be deleted.
+/// Where the Raft log starts after it was opened.
+struct ChosenStart {
+    log_start: LogStart,
+    /// Whether the existing log files must be deleted.
+    replaces_log: bool,
+}
+
+/// Decides where the Raft log starts, from its files, the saved start and the newest snapshot.
 fn choose_log_start(
     log: &MetadataLog,
     saved: LogStartFile,
     newest: Option<SnapshotId>,
-) -> (LogStart, bool) {
+) -> ChosenStart {
     let is_after = |log_start: &LogStart, id: SnapshotId| log_start.offset == id.end_offset;
     let Some(first) = log.first_segment_offset() else {
         let log_start = newest.map_or(LogStart::ZERO, |id| {
@@ -197,7 +207,10 @@ fn choose_log_start(
             let mut known = known.filter(|log_start| is_after(log_start, id));
             known.next().unwrap_or_else(|| log_start_after_snapshot(id))
         });
-        return (log_start, true);
+        return ChosenStart {
+            log_start,
+            replaces_log: true,
+        };
     };
     if let Some(id) = newest {
         // A crash may have interrupted the installation of a received snapshot, so that the old log
@@ -209,7 +222,10 @@ fn choose_log_start(
             // exactly at the end of the snapshot, in no earlier epoch, is the new one. It may
             // contain acknowledged records, and must be kept.
             let is_later = log.first_epoch().is_none_or(|epoch| epoch >= pending.epoch);
-            return (pending, first != pending.offset || !is_later);
+            return ChosenStart {
+                log_start: pending,
+                replaces_log: first != pending.offset || !is_later,
+            };
         }
         // Apache Kafka stores a fetched snapshot and then deletes its log, without a mark in
         // between. The log that it was about to delete ends before the snapshot, or is longer but
@@ -217,7 +233,10 @@ fn choose_log_start(
         let is_outdated = log.first_epoch().is_some() && log.last_epoch() < id.epoch;
         if id.end_offset > log.end_offset() || is_outdated {
             let known = saved.current.filter(|current| is_after(current, id));
-            return (known.unwrap_or_else(|| log_start_after_snapshot(id)), true);
+            return ChosenStart {
+                log_start: known.unwrap_or_else(|| log_start_after_snapshot(id)),
+                replaces_log: true,
+            };
         }
     }
     let is_in_log = |current: &LogStart| (first..=log.end_offset()).contains(&current.offset);
@@ -226,7 +245,10 @@ fn choose_log_start(
         None if first == 0 => LogStart::ZERO,
         None => log_start_after_deleted_segments(log, first, newest),
     };
-    (log_start, false)
+    ChosenStart {
+        log_start,
+        replaces_log: false,
+    }
 }
 
 /// Returns the start of a log whose segments before `first` Apache Kafka has deleted. Other voters

@@ -41,7 +41,8 @@ impl VoterHistory {
     }
 
     pub(crate) fn newest(&self) -> &VoterInfo {
-        self.at(Some(u64::MAX)).1
+        let (_, info) = self.at(Some(u64::MAX));
+        info
     }
 
     /// Returns the state as of this Raft index, and the index of the batch that has led to it.

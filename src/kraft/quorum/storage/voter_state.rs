@@ -228,8 +228,8 @@ impl VoterState {
     /// nothing changes.
     fn update_binding(&mut self, log: &MetadataLog, settings: &Settings) -> Result<(), Fault> {
         let last = log.index_of_offset(self.committed_offset).checked_sub(1);
-        let voters = &log.voter_history().at(last).1.voters;
-        let is_bound_to_directory = match voters.get_node(&settings.node_id.0) {
+        let (_, committed) = log.voter_history().at(last);
+        let is_bound_to_directory = match committed.voters.get_node(&settings.node_id.0) {
             Some(listed) if listed.directory == Uuid::ZERO => false,
             Some(listed) if listed.directory != settings.directory_id.0 => return Ok(()),
             Some(_) | None => true,

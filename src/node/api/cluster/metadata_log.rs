@@ -157,11 +157,12 @@ async fn read_log_for_voter(
     let mut leadership = quorum.leadership();
     let mut committed = quorum.high_watermark();
     let mut log_end = quorum.log_end();
-    let end = (wanted.fetch_offset, wanted.last_fetched_epoch);
+    let offset = wanted.fetch_offset;
+    let last_epoch = wanted.last_fetched_epoch;
     check_elected(ctx, epoch)?;
     let read = move |quorum: &QuorumView| {
         Ok((
-            quorum.fetch_as_voter(voter, epoch, end, bytes_max)?,
+            quorum.fetch_as_voter(voter, epoch, offset, last_epoch, bytes_max)?,
             quorum.log_start_offset(),
         ))
     };

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use barnabas_api::context::BrokerServices;
-use barnabas_coordinator::group::requests::{GroupSummary, TopicOffsets};
+use barnabas_coordinator::group::requests::{GroupSummary, PartitionOffset, TopicOffsets};
 use barnabas_coordinator::share_progress::{self, Progress};
 use barnabas_os::clock;
 
@@ -45,11 +45,11 @@ pub(super) async fn read_start_offsets(
 
 fn add_offsets(group: &mut GroupSummary, all: &[Progress]) {
     let row = |it: &Progress| {
-        Some((
-            it.partition.partition,
-            it.start_offset()?,
-            it.finished().unwrap_or(0),
-        ))
+        Some(PartitionOffset {
+            index: it.partition.partition,
+            offset: it.start_offset()?,
+            finished: it.finished().unwrap_or(0),
+        })
     };
     let topics = all.chunk_by(|a, b| a.partition.topic == b.partition.topic);
     let topics = topics

@@ -23,7 +23,7 @@ use crate::group::modern::members::{group_is_full, is_blank, unknown_member};
 use crate::group::records::{GroupRecord, KEY_STRING_BYTES_MAX};
 use crate::group::requests::{ConsumerHeartbeat, ConsumerHeartbeatResult, UnresolvedPatterns};
 use crate::group::state::consumer::{
-    ConsumerGroup, LEAVE_GROUP_STATIC_EPOCH, Member, MemberState, RefreshState,
+    ConsumerGroup, LEAVE_GROUP_STATIC_EPOCH, Member, MemberState, RefreshState, Resolution,
 };
 use crate::group::state::share::NEVER_ASSIGNED;
 use barnabas_base::TopicId;
@@ -430,13 +430,16 @@ fn regexes_to_resolve(group: &ConsumerGroup, inputs: &DecisionInputs<'_>) -> Opt
     let all = || group.subscribed_regexes().cloned();
     let new: Vec<_> = all().filter(|p| !group.regexes.contains_key(p)).collect();
     if !new.is_empty() {
-        let last = inputs.known.resolved.map(|(_, at_ms)| at_ms);
+        let last = inputs.known.resolved.map(|it| it.at_ms);
         let is_soon = |at_ms| (0..NEW_REGEX_INTERVAL_MS).contains(&age_ms(at_ms));
         return (!last.is_some_and(is_soon)).then_some(new);
     }
     let written = group.regexes.values();
-    let (version, at_ms) = written
-        .map(|resolved| (resolved.version, resolved.timestamp_ms))
+    let Resolution { version, at_ms } = written
+        .map(|it| Resolution {
+            version: it.version,
+            at_ms: it.timestamp_ms,
+        })
         .chain(inputs.known.resolved)
         .max()?;
     let is_older = |limit_ms| !(0..=limit_ms).contains(&age_ms(at_ms));

@@ -21,7 +21,7 @@ use crate::group::requests::{
     DescribedConsumerGroup, StoreResolvedRegexes, UnresolvedPatterns,
 };
 use crate::group::state::consumer::{
-    ConsumerGroup, LEAVE_GROUP_STATIC_EPOCH, Member, MemberState, RefreshState,
+    ConsumerGroup, LEAVE_GROUP_STATIC_EPOCH, Member, MemberState, RefreshState, Resolution,
 };
 use crate::group::state::group::Group;
 use crate::group::state::rebalance::{Cause, Reason};
@@ -373,7 +373,10 @@ impl GroupMachine {
         let known = self.refresh_states.entry(req.group.clone()).or_default();
         known.is_resolving = false;
         let resolved_before = known.resolved;
-        known.resolved = Some((req.version, ctx.now.wall_ms));
+        known.resolved = Some(Resolution {
+            version: req.version,
+            at_ms: ctx.now.wall_ms,
+        });
         let known = *known;
         let Some(group) = self.consumer(&req.group) else {
             self.refresh_states.remove(&req.group);
@@ -408,19 +411,25 @@ impl GroupMachine {
         req: &DescribeConsumerGroups,
     ) -> Vec<Result<DescribedConsumerGroup, Refusal>> {
         let view = (self.settings.view)();
-        let describe = |id: &Arc<str>| {
-            let group = self.find_consumer_group(id)?;
-            let config = self.consumer_config(&view.image, id);
-            let members = group.members.values();
-            Ok(DescribedConsumerGroup {
-                state: group.state(),
-                epoch: group.epoch,
-                assignment_epoch: group.target_epoch,
-                assignor: config.assignor_of(group),
-                members: members.map(|it| describe_member(group, it)).collect(),
-            })
-        };
+        let describe = |id: &Arc<str>| self.describe_consumer_group(id, &view.image);
         req.groups.iter().map(describe).collect()
+    }
+
+    fn describe_consumer_group(
+        &self,
+        id: &str,
+        image: &MetadataImage,
+    ) -> Result<DescribedConsumerGroup, Refusal> {
+        let group = self.find_consumer_group(id)?;
+        let config = self.consumer_config(image, id);
+        let members = group.members.values();
+        Ok(DescribedConsumerGroup {
+            state: group.state(),
+            epoch: group.epoch,
+            assignment_epoch: group.target_epoch,
+            assignor: config.assignor_of(group),
+            members: members.map(|it| describe_member(group, it)).collect(),
+        })
     }
 }
 

@@ -99,6 +99,15 @@ pub struct TopicOffsets {
     rows: PackedRows<3>,
 }
 
+/// The offset of a group in one partition of a [`TopicOffsets`].
+pub struct PartitionOffset {
+    pub index: i32,
+    /// A negative offset stands for none.
+    pub offset: i64,
+    /// See [`GroupPosition::finished`].
+    pub finished: i64,
+}
+
 /// The position of a group in one partition.
 pub struct GroupPosition {
     pub at: (TopicPartition, i64),
@@ -108,12 +117,11 @@ pub struct GroupPosition {
 }
 
 impl TopicOffsets {
-    /// Takes the index, the offset and the finished records of each partition. A negative offset
-    /// stands for none.
-    pub fn new(topic: &Arc<str>, rows: impl Iterator<Item = (i32, i64, i64)>) -> Option<Self> {
+    /// Packs the offsets of a topic, without the negative ones. Returns `None` if none is left.
+    pub fn new(topic: &Arc<str>, rows: impl Iterator<Item = PartitionOffset>) -> Option<Self> {
         let rows = PackedRows::from_iter(
-            rows.filter(|it| it.1 >= 0)
-                .map(|it| [it.0.into(), it.1, it.2]),
+            rows.filter(|it| it.offset >= 0)
+                .map(|it| [it.index.into(), it.offset, it.finished]),
         );
         (!rows.is_empty()).then(|| Self {
             topic: topic.clone(),

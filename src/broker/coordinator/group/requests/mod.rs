@@ -21,7 +21,8 @@ use std::collections::BTreeMap;
 
 pub use self::admin::{
     DeleteGroups, DescribeGroups, DescribedGroup, EndSession, GroupPosition, GroupSummary,
-    HasGroup, LateMember, ListGroups, ListRebalances, ListedRebalance, NamedMember, TopicOffsets,
+    HasGroup, LateMember, ListGroups, ListRebalances, ListedRebalance, NamedMember,
+    PartitionOffset, TopicOffsets,
 };
 pub(crate) use self::admin::{DescribedMember, ListedGroup, SummarizeGroups};
 pub(crate) use self::classic::JoinedMember;

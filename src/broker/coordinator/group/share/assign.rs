@@ -104,8 +104,8 @@ fn distribute(
         let mut room = quota(rank);
         share.retain(|partition| match free.get_mut(partition) {
             Some(left @ 1..) if room > 0 => {
-                *left = *left - 1;
-                room = room - 1;
+                *left -= 1;
+                room -= 1;
                 true
             }
             Some(_) | None => false,

@@ -214,7 +214,7 @@ fn begin_initializing(
             NO_START_OFFSET
         };
         let partitions = missing[&topic.id].iter().copied();
-        stored.begin_initializing((topic.id, &topic.name), partitions.clone());
+        stored.begin_initializing(topic.id, &topic.name, partitions.clone());
         states.extend(partitions.map(|partition| InitializeState {
             key: SharePartitionKey {
                 group: draft.group.id.clone(),

@@ -226,24 +226,29 @@ impl GroupMachine {
         req: &DescribeShareGroups,
     ) -> Vec<Result<DescribedShareGroup, Refusal>> {
         let image = (self.settings.view)().image;
-        let describe = |id: &Arc<str>| {
-            let group = self.find_share_group(id)?;
-            Ok(DescribedShareGroup {
-                state: group.state(),
-                epoch: group.epoch,
-                assignment_epoch: group.target_epoch,
-                assignor: assign::NAME,
-                members: group.members.values().map(|it| describe(it)).collect(),
-                is_assigned: !group.is_rebalancing()
-                    && heartbeat::uninitialized(group, &image).is_empty()
-                    && !heartbeat::has_unassigned_partitions(group, &image),
-            })
-        };
+        let describe = |id: &Arc<str>| Ok(describe_group(self.find_share_group(id)?, &image));
         req.groups.iter().map(describe).collect()
     }
 }
 
-fn describe(member: &ShareMember) -> DescribedShareMember {
+fn describe_group(group: &ShareGroup, image: &MetadataImage) -> DescribedShareGroup {
+    DescribedShareGroup {
+        state: group.state(),
+        epoch: group.epoch,
+        assignment_epoch: group.target_epoch,
+        assignor: assign::NAME,
+        members: group
+            .members
+            .values()
+            .map(|it| describe_member(it))
+            .collect(),
+        is_assigned: !group.is_rebalancing()
+            && heartbeat::uninitialized(group, image).is_empty()
+            && !heartbeat::has_unassigned_partitions(group, image),
+    }
+}
+
+fn describe_member(member: &ShareMember) -> DescribedShareMember {
     DescribedShareMember {
         member: member.id.clone(),
         rack: member.rack.clone(),

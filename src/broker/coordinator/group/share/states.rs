@@ -60,7 +60,7 @@ impl GroupMachine {
         let mut stored = StoredPartitions::clone(&group.partitions);
         let mut states = Vec::new();
         for (topic, (name, offsets)) in &req.topics {
-            stored.begin_initializing((*topic, name), offsets.keys().copied());
+            stored.begin_initializing(*topic, name, offsets.keys().copied());
             states.extend(offsets.iter().map(|(index, offset)| InitializeState {
                 key: key(&req.group, *topic, *index),
                 state_epoch,

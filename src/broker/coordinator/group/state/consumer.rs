@@ -205,23 +205,30 @@ impl Member {
         self.previous_epoch = value.previous_member_epoch;
         self.state = MemberState::from_code(value.state);
         let mut epochs = BTreeMap::new();
-        let mut read = |topics: &[OwnedTopicPartitions]| {
-            let mut assignment = Assignment::new();
-            for topic in topics.iter().filter(|it| !it.partitions.is_empty()) {
-                let id = topic.topic_id;
-                let partitions = topic.partitions.iter();
-                assignment.entry(id).or_default().extend(partitions.clone());
-                let stored = topic.assignment_epochs.as_ref();
-                let stored = stored.filter(|it| it.len() == topic.partitions.len());
-                let keys = partitions.map(|partition| (id, *partition));
-                epochs.extend(keys.zip(stored.into_iter().flatten().copied()));
-            }
-            assignment
-        };
-        self.assigned = read(&value.assigned_partitions);
-        self.pending_revocation = read(&value.partitions_pending_revocation);
+        self.assigned = read_assignment(&value.assigned_partitions, &mut epochs);
+        self.pending_revocation =
+            read_assignment(&value.partitions_pending_revocation, &mut epochs);
         self.assignment_epochs = Arc::new(epochs);
     }
+}
+
+/// Converts the partitions in a record to an assignment, and adds their epochs to `epochs`. A list
+/// of epochs with another length than that of its partitions is ignored.
+fn read_assignment(
+    topics: &[OwnedTopicPartitions],
+    epochs: &mut BTreeMap<(TopicId, i32), i32>,
+) -> Assignment {
+    let mut assignment = Assignment::new();
+    for topic in topics.iter().filter(|it| !it.partitions.is_empty()) {
+        let id = topic.topic_id;
+        let partitions = topic.partitions.iter();
+        assignment.entry(id).or_default().extend(partitions.clone());
+        let stored = topic.assignment_epochs.as_ref();
+        let stored = stored.filter(|it| it.len() == topic.partitions.len());
+        let keys = partitions.map(|partition| (id, *partition));
+        epochs.extend(keys.zip(stored.into_iter().flatten().copied()));
+    }
+    assignment
 }
 
 /// The topics that a regular expression resolved to.
@@ -241,8 +248,17 @@ pub(crate) struct RefreshState {
     pub(crate) version: Option<i64>,
     /// Whether regular expressions are being resolved.
     pub(crate) is_resolving: bool,
-    /// The metadata version and the time in milliseconds since 1970 of the last resolution.
-    pub(crate) resolved: Option<(i64, i64)>,
+    /// The last resolution of the regular expressions.
+    pub(crate) resolved: Option<Resolution>,
+}
+
+/// When regular expressions were resolved. A later resolution compares as greater.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Resolution {
+    /// The version of the metadata image that was used.
+    pub(crate) version: i64,
+    /// The time in milliseconds since 1970.
+    pub(crate) at_ms: i64,
 }
 
 #[derive(Clone, Debug)]

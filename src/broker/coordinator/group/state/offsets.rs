@@ -25,12 +25,18 @@ pub(crate) struct StoredOffset {
     current_leader_epoch: LeaderEpoch,
     pub(crate) commit_timestamp: i64,
     pub(crate) topic_id: TopicId,
-    /// The metadata and the time of expiry, which few clients set.
-    rare: Option<Box<(Arc<str>, i64)>>,
+    rare: Option<Box<RareFields>>,
     /// The position of this commit among all replayed commits. The latest commit of a partition
     /// wins, even if the transaction of an earlier one ends after it.
     order: u64,
     pub(crate) since_loss: SinceLoss,
+}
+
+/// The fields of a commit that few clients set. They are boxed, so that other offsets stay small.
+#[derive(Clone, Debug)]
+struct RareFields {
+    metadata: Arc<str>,
+    expire_timestamp: i64,
 }
 
 /// What has happened to an offset since the first unclean election after its commit. This is only
@@ -52,7 +58,12 @@ impl StoredOffset {
             current_leader_epoch: value.current_leader_epoch,
             commit_timestamp: value.commit_timestamp,
             topic_id: value.topic_id,
-            rare: (!is_usual).then(|| Box::new((value.metadata.clone(), value.expire_timestamp))),
+            rare: (!is_usual).then(|| {
+                Box::new(RareFields {
+                    metadata: value.metadata.clone(),
+                    expire_timestamp: value.expire_timestamp,
+                })
+            }),
             order,
             since_loss: SinceLoss::default(),
         }
@@ -71,11 +82,13 @@ impl StoredOffset {
     pub(crate) fn metadata(&self) -> Arc<str> {
         self.rare
             .as_ref()
-            .map_or_else(Arc::default, |it| it.0.clone())
+            .map_or_else(Arc::default, |it| it.metadata.clone())
     }
 
     pub(crate) fn expire_timestamp(&self) -> i64 {
-        self.rare.as_ref().map_or(NO_EXPIRY, |it| it.1)
+        self.rare
+            .as_ref()
+            .map_or(NO_EXPIRY, |it| it.expire_timestamp)
     }
 
     /// Whether this was committed for another topic than the one that has its name now. Offsets of
@@ -89,7 +102,7 @@ impl StoredOffset {
             + self
                 .rare
                 .as_ref()
-                .map_or(0, |it| OFFSET_BYTES / 2 + it.0.len())
+                .map_or(0, |it| OFFSET_BYTES / 2 + it.metadata.len())
     }
 }
 

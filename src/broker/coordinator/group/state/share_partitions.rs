@@ -85,7 +85,8 @@ impl StoredPartitions {
 
     pub(crate) fn begin_initializing(
         &mut self,
-        (topic, name): (TopicId, &Arc<str>),
+        topic: TopicId,
+        name: &Arc<str>,
         partitions: impl IntoIterator<Item = i32>,
     ) {
         self.deleting.remove(&topic);

@@ -103,12 +103,7 @@ impl StreamsGroup {
     }
 
     /// Whether a member with a later epoch has had the active task of a partition since `epoch`.
-    pub(crate) fn owns_since(
-        &self,
-        member: &str,
-        (topic, partition): (&str, i32),
-        epoch: i32,
-    ) -> bool {
+    pub(crate) fn owns_since(&self, member: &str, topic: &str, partition: i32, epoch: i32) -> bool {
         let assigned_at = || {
             let current = &self.members.get(member)?.current;
             let of_subtopology = current.assignment_epochs.get(self.reader_of(topic)?)?;

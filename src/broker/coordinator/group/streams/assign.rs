@@ -188,29 +188,45 @@ fn assign_standby(tasks: &mut [Task], by_partition: &[usize], loads: &mut Loads,
 struct Loads {
     counts: Vec<usize>,
     process_of: Vec<usize>,
-    /// For each process its load, and its members by their number of tasks.
-    processes: Vec<(Load, BTreeSet<(usize, usize)>)>,
+    processes: Vec<Process>,
+    /// The load and the index of each process, least loaded first.
     by_load: BTreeSet<(Load, usize)>,
     active: Quota,
     total: Quota,
 }
 
+/// An instance of the application, whose threads are members of the group.
+struct Process {
+    load: Load,
+    /// Its members, least loaded first.
+    threads: BTreeSet<Thread>,
+}
+
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct Thread {
+    tasks: usize,
+    /// The index of the member.
+    member: usize,
+}
+
 impl Loads {
     fn new(members: &[MemberSpec<'_>], active: usize, standbys: usize) -> Self {
-        let mut by_process: BTreeMap<&str, BTreeSet<(usize, usize)>> = BTreeMap::new();
+        let mut by_process: BTreeMap<&str, BTreeSet<Thread>> = BTreeMap::new();
         for (member, spec) in members.iter().enumerate() {
             let threads = by_process.entry(spec.process).or_default();
-            threads.insert((0, member));
+            threads.insert(Thread { tasks: 0, member });
         }
         let mut process_of = vec![0; members.len()];
         let mut processes = Vec::new();
         for threads in by_process.into_values() {
-            for (_, member) in &threads {
-                process_of[*member] = processes.len();
+            for thread in &threads {
+                process_of[thread.member] = processes.len();
             }
-            let tasks = 0;
-            let members = threads.len();
-            processes.push((Load { tasks, members }, threads));
+            let load = Load {
+                tasks: 0,
+                members: threads.len(),
+            };
+            processes.push(Process { load, threads });
         }
         let quota = |tasks| Quota {
             tasks,
@@ -219,7 +235,7 @@ impl Loads {
         Self {
             counts: vec![0; members.len()],
             process_of,
-            by_load: processes.iter().map(|it| it.0).zip(0..).collect(),
+            by_load: processes.iter().map(|it| it.load).zip(0..).collect(),
             processes,
             active: quota(active),
             total: quota(active + standbys),
@@ -229,12 +245,18 @@ impl Loads {
     fn add(&mut self, task: &mut Task, member: usize) {
         let process = self.process_of[member];
         let count = self.counts[member] + 1;
-        let (load, threads) = &mut self.processes[process];
+        let Process { load, threads } = &mut self.processes[process];
         self.by_load.remove(&(*load, process));
         load.tasks += 1;
         self.by_load.insert((*load, process));
-        threads.remove(&(count - 1, member));
-        threads.insert((count, member));
+        threads.remove(&Thread {
+            tasks: count - 1,
+            member,
+        });
+        threads.insert(Thread {
+            tasks: count,
+            member,
+        });
         self.counts[member] = count;
         if task.owners.is_empty() {
             self.active.note(count);
@@ -255,7 +277,7 @@ impl Loads {
     /// load.
     fn best_copy(&self, task: &Task, quota: usize) -> Option<usize> {
         let members = task.former_copies.iter().map(|it| it.member);
-        let load = |member: usize| self.processes[self.process_of[member]].0;
+        let load = |member: usize| self.processes[self.process_of[member]].load;
         let is_better = |it, best| load(it) < load(best) && self.counts[it] < self.counts[best];
         let members = members.filter(|it| self.may_take(task, *it, quota));
         members.reduce(|best, it| if is_better(it, best) { it } else { best })
@@ -264,7 +286,7 @@ impl Loads {
     /// The least loaded member of the least loaded process that does not have the task.
     fn least_loaded(&self, task: &Task) -> Option<usize> {
         let (_, process) = self.by_load.iter().find(|(_, it)| !self.has(*it, task))?;
-        self.processes[*process].1.first().map(|(_, it)| *it)
+        self.processes[*process].threads.first().map(|it| it.member)
     }
 }
 

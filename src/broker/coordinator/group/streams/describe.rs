@@ -8,7 +8,7 @@ use crate::group::requests::DescribeStreamsGroups;
 use crate::group::state::streams::StreamsGroup;
 use crate::group::state::streams_member::{StreamsMember, to_pairs};
 use crate::group::state::tasks::ByTask;
-use crate::group::state::topology::by_id;
+use crate::group::state::topology::{ConfiguredTopology, by_id};
 use barnabas_protocol::error::Refusal;
 use barnabas_protocol::messages::streams::{TaskOffset, TopicInfo};
 use barnabas_protocol::messages::streams_describe::{
@@ -21,21 +21,22 @@ impl GroupMachine {
         req: &DescribeStreamsGroups,
     ) -> Vec<Result<DescribedGroup, Refusal>> {
         let view = (self.settings.view)();
-        let describe = |id: &Arc<str>| {
-            let group = self.find_streams_group(id)?;
-            let members = group.members.values();
-            Ok(DescribedGroup {
-                group_id: id.clone(),
-                group_state: group.state().into(),
-                group_epoch: group.metadata.epoch,
-                assignment_epoch: group.target.assignment_epoch,
-                topology: describe_topology(group, &view),
-                members: members.map(|it| describe_member(group, it)).collect(),
-                assignor_name: Some(assign::NAME.into()),
-                ..DescribedGroup::default()
-            })
-        };
+        let describe = |id: &Arc<str>| Ok(describe_group(self.find_streams_group(id)?, &view));
         req.groups.iter().map(describe).collect()
+    }
+}
+
+fn describe_group(group: &StreamsGroup, view: &MetadataView) -> DescribedGroup {
+    let members = group.members.values();
+    DescribedGroup {
+        group_id: group.id.clone(),
+        group_state: group.state().into(),
+        group_epoch: group.metadata.epoch,
+        assignment_epoch: group.target.assignment_epoch,
+        topology: describe_topology(group, view),
+        members: members.map(|it| describe_member(group, it)).collect(),
+        assignor_name: Some(assign::NAME.into()),
+        ..DescribedGroup::default()
     }
 }
 
@@ -51,17 +52,7 @@ fn describe_topology(group: &StreamsGroup, view: &MetadataView) -> Option<Descri
         names.sort_by(Ord::cmp);
         names
     };
-    let topics = |topics: &[TopicInfo]| {
-        let mut topics = topics.to_vec();
-        topics.sort_by(|topic, other| topic.name.cmp(&other.name));
-        for topic in &mut topics {
-            let count = ready
-                .as_ref()
-                .and_then(|it| it.partition_counts.get(&topic.name));
-            topic.partitions = count.copied().unwrap_or(topic.partitions);
-        }
-        topics
-    };
+    let topics = |topics: &[TopicInfo]| describe_internal_topics(topics, ready.as_deref());
     let subtopologies = by_id(&topology.subtopologies).into_values();
     let subtopologies = subtopologies.map(|it| DescribedSubtopology {
         subtopology_id: it.subtopology_id.clone(),
@@ -74,6 +65,21 @@ fn describe_topology(group: &StreamsGroup, view: &MetadataView) -> Option<Descri
         epoch: topology.epoch,
         subtopologies: Some(subtopologies.collect()),
     })
+}
+
+/// Sorts internal topics by name, and gives them the partition counts of a topology that is
+/// `ready`.
+fn describe_internal_topics(
+    topics: &[TopicInfo],
+    ready: Option<&ConfiguredTopology>,
+) -> Vec<TopicInfo> {
+    let mut topics = topics.to_vec();
+    topics.sort_by(|topic, other| topic.name.cmp(&other.name));
+    for topic in &mut topics {
+        let count = ready.and_then(|it| it.partition_counts.get(&topic.name));
+        topic.partitions = count.copied().unwrap_or(topic.partitions);
+    }
+    topics
 }
 
 fn describe_member(group: &StreamsGroup, member: &StreamsMember) -> DescribedMember {

@@ -89,7 +89,7 @@ pub(super) fn heartbeat(
         NOT_VALIDATED
     };
     let hash = configured.metadata_hash;
-    let reason = update_epoch(&mut draft, member_change, (hash, validated), settings);
+    let reason = update_epoch(&mut draft, member_change, hash, validated, settings);
 
     let task_offsets = reported_offsets(&draft.group, req, &configured.topology);
     let delay = delay_of_assignment(&draft.group, inputs);
@@ -294,7 +294,8 @@ fn check_owned_tasks(
 fn update_epoch(
     draft: &mut GroupDraft<'_>,
     member_change: Option<Reason>,
-    (metadata_hash, validated_topology_epoch): (i64, i32),
+    metadata_hash: i64,
+    validated_topology_epoch: i32,
     settings: &StreamsSettings,
 ) -> Option<Reason> {
     let old = &draft.group.metadata;
@@ -326,19 +327,7 @@ fn reported_offsets(
     req.task_offsets
         .as_ref()
         .or(req.task_end_offsets.as_ref())?;
-    let by_task = |reported: &[TaskOffset]| {
-        let mut offsets = ByTask::new();
-        for it in reported {
-            if let Some((id, subtopology)) =
-                topology.subtopologies.get_key_value(&it.subtopology_id)
-                && (0..subtopology.tasks).contains(&it.partition)
-            {
-                let of_subtopology = offsets.entry(id.clone()).or_default();
-                of_subtopology.insert(it.partition, it.offset);
-            }
-        }
-        Arc::new(offsets)
-    };
+    let by_task = |reported: &[TaskOffset]| Arc::new(offsets_by_task(reported, topology));
     let known = group.transient.task_offsets.get(&req.member_id);
     let known = known.cloned().unwrap_or_default();
     Some(TaskOffsets {
@@ -348,6 +337,20 @@ fn reported_offsets(
             .as_deref()
             .map_or(known.end_offsets, by_task),
     })
+}
+
+/// The reported offsets of those tasks that the topology has.
+fn offsets_by_task(reported: &[TaskOffset], topology: &ConfiguredTopology) -> ByTask<i64> {
+    let mut offsets = ByTask::new();
+    for it in reported {
+        if let Some((id, subtopology)) = topology.subtopologies.get_key_value(&it.subtopology_id)
+            && (0..subtopology.tasks).contains(&it.partition)
+        {
+            let of_subtopology = offsets.entry(id.clone()).or_default();
+            of_subtopology.insert(it.partition, it.offset);
+        }
+    }
+    offsets
 }
 
 /// Why no target assignment may be computed now, if there is a reason. A timestamp in the future

@@ -30,13 +30,20 @@ struct Builder<'a> {
     group: &'a GroupSpec,
     topics: &'a BTreeSet<TopicId>,
     free: Vec<(TopicId, i32)>,
-    /// Members below their quota, each with the number of missing partitions.
-    members_below_quota: Vec<(usize, usize)>,
+    members_below_quota: Vec<BelowQuota>,
     assignments: Vec<Arc<Assignment>>,
     /// The number of partitions that every member gets at least.
     quota: usize,
     /// The number of members that still get one partition more than the quota.
     members_with_extra: usize,
+}
+
+/// A member that is below its quota.
+struct BelowQuota {
+    /// The index of the member.
+    member: usize,
+    /// The number of partitions that it lacks.
+    room: usize,
 }
 
 impl<'a> Builder<'a> {
@@ -78,7 +85,10 @@ impl<'a> Builder<'a> {
                 may_have_extra = false;
             }
             if room > 0 {
-                self.members_below_quota.push((index, room));
+                self.members_below_quota.push(BelowQuota {
+                    member: index,
+                    room,
+                });
             }
             self.members_with_extra -= usize::from(may_have_extra);
             self.assignments.push(kept);
@@ -112,7 +122,7 @@ impl<'a> Builder<'a> {
 
     fn assign_free_partitions(&mut self) {
         let mut free = std::mem::take(&mut self.free).into_iter();
-        for (member, room) in std::mem::take(&mut self.members_below_quota) {
+        for BelowQuota { member, room } in std::mem::take(&mut self.members_below_quota) {
             let assignment = Arc::make_mut(&mut self.assignments[member]);
             for (topic, partition) in free.by_ref().take(room) {
                 assignment.entry(topic).or_default().insert(partition);
