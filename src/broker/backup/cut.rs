@@ -21,6 +21,7 @@ use barnabas_metadata::remote_segments::{
 };
 use barnabas_protocol::codec::{self, Field, message};
 
+/// A topic id and the index of a partition.
 pub(crate) type PartitionKey = (TopicId, i32);
 
 message! {
@@ -114,12 +115,14 @@ message! {
         port: u16,
     }
 
+    /// A snapshot of the cluster. It has the metadata itself, and refers to packs for the records.
     pub struct Cut {
         id: CutId,
         time_ms: i64,
         // The time of the last cut whose metadata or records differed from those of its
         // predecessor. A cut that only moves records to other packs does not count.
         changed_ms: i64,
+        // Whether all logs belong to one consistent snapshot; see `CutName::is_complete`.
         is_complete: bool,
         cluster_id: String,
         // The topic id of `__remote_log_metadata`. It identifies the cluster better than the
@@ -132,8 +135,10 @@ message! {
         mark_offset: i64 = -1,
         mark_id: Uuid,
         counters: Counters,
+        // The encoded records from which the metadata image is rebuilt.
         metadata: Vec<Bytes>,
         logs: Vec<SavedLog>,
+        // The shared packs that the tails of `logs` may need, oldest first.
         shared: Vec<Pack>,
         // Only in the cut that a restore writes: the remote segments in the store that the restored
         // cluster does not use, and deletes later.

@@ -34,6 +34,7 @@ pub(super) struct LogEpoch {
     pub(super) epoch: LeaderEpoch,
 }
 
+/// Looks up the end offsets of leader epochs, on this broker or on others.
 pub(super) struct EpochEnds {
     node: NodeId,
     replicas: Arc<ReplicaManager>,

@@ -32,6 +32,7 @@ const FENCING_CHECK_INTERVAL: Duration = Duration::from_millis(500);
 /// change of the leader.
 const RECONNECT_AFTER_REFUSALS: Duration = Duration::from_secs(1);
 
+/// Connections to other brokers, which are addressed by their id in the current metadata.
 pub struct LeaderConnections {
     pub(super) pool: ConnectionPool,
     pub(super) image: ImageSource,

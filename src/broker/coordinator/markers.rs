@@ -39,6 +39,8 @@ const RETRY_DELAY_MAX: Duration = Duration::from_millis(200);
 /// A transaction is logged as delayed when its first attempt and this many more have failed.
 const RETRIES_BEFORE_WARNING: u32 = 99;
 
+/// Sends the markers of this broker's transactions, and appends markers to the partitions that it
+/// leads.
 pub struct MarkerWriter {
     pub(super) node: NodeId,
     pub(super) replicas: Arc<ReplicaManager>,

@@ -80,6 +80,8 @@ pub struct Shard<M: Hosted> {
 /// loader.
 type MissedChanges<M> = Arc<Mutex<Vec<<M as Machine>::Event>>>;
 
+/// Whether the state machine of a partition accepts requests. A shard moves once, from `Loading` to
+/// one of the others, and is replaced for another attempt.
 pub(super) enum ShardState<M: Hosted> {
     Loading,
     Running {

@@ -48,6 +48,7 @@ const WAITING_BROKER_REQUESTS_MAX: usize = ConnectionPool::CONNECTIONS_MAX / 2;
 
 const MARKER_POLL_INTERVAL: Duration = Duration::from_millis(1);
 
+/// Sends requests to the transactional ids whose partitions this node leads.
 pub struct TxnCoordinator {
     shards: Shards<TxnMachine>,
     /// The connections for AddPartitionsToTxn. Markers use their own, because these requests may

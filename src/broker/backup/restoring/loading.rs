@@ -135,6 +135,7 @@ impl StateFile {
     }
 }
 
+/// Writes the records of a cut into those replicas of one broker that await a restore.
 pub(super) struct Loader {
     replicas: Arc<ReplicaManager>,
     image: Arc<MetadataImage>,

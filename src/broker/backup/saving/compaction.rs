@@ -15,6 +15,7 @@ const AGE_MAX_MS: i64 = 5 * 60_000;
 /// of a round, and for the clocks of former leaders.
 const DELETE_RETENTION_MIN_MS: i64 = 3 * AGE_MAX_MS;
 
+/// Whether batches with gaps may be added to a copy.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Verdict {
     /// The batches can be added to the copy.

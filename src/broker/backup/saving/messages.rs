@@ -84,6 +84,7 @@ message! {
         renew_before_ms: i64,
     }
 
+    /// The body of the step `Save`: all logs that the receiver leads.
     pub(super) struct Save {
         context: Context,
         tasks: Vec<Task>,
@@ -98,8 +99,10 @@ message! {
         first_failure: Option<String>,
     }
 
+    /// The body of the step `Status`.
     #[derive(Copy)]
     pub(super) struct Status {
+        // The time since the last complete cut, or `NO_AGE`.
         age_ms: i64,
         // Remote segments whose deletion began before this time are in no kept cut, so their
         // objects may be deleted.

@@ -26,6 +26,7 @@ const CLEANUP_TIMEOUT: Duration = Duration::from_secs(5);
 /// The name and the content of an object.
 pub(super) type Upload = (String, Vec<u8>);
 
+/// Collects slices into the objects of one pack, and passes each full object to the uploads.
 pub(super) struct PackWriter {
     pack: Pack,
     object: Vec<u8>,

@@ -65,6 +65,7 @@ pub(super) struct Findings {
     pub(super) oldest_ms: i64,
 }
 
+/// The state of the rounds during one term of a coordinator.
 struct Rounds<'a> {
     backup: &'a Backup,
     term: Term,
@@ -76,7 +77,8 @@ struct Rounds<'a> {
     /// the same cut is retried before a new one is taken. Otherwise the store could have two cuts
     /// that continue the same predecessor, and the sweep would miss the packs of one of them.
     unwritten: Option<Cut>,
-    /// A time at which the age of the backup was known, and that age.
+    /// The age of the backup in milliseconds, and the time at which it had that value; `None`
+    /// without a complete cut.
     age: Option<(Instant, i64)>,
     /// When this coordinator last renewed the marker record of the store.
     marked: Option<Instant>,
@@ -294,10 +296,10 @@ impl Rounds<'_> {
             written_ms: 0,
         };
 
-        // A copy may be continued only if this cluster's logs have the same history. That is ruled
-        // out or unproven if the newest cut is of another cluster, of a newer generation than the
-        // last readable cut, of a leader epoch that this cluster has not reached, or names a marker
-        // record that this cluster lacks.
+        // The saved copies may be continued only if they come from this cluster's own logs. That
+        // requires all of this: the last readable cut has this cluster's topic id and is of the
+        // newest generation, no cut has a leader epoch that this cluster has not reached, and this
+        // cluster has the marker record that the cut names.
         let is_own = last.list_id == list_id
             && newest.generation == last.id.generation
             && newest.epoch <= epoch
@@ -362,7 +364,8 @@ impl Rounds<'_> {
         Ok(false)
     }
 
-    /// Another cluster may have written cuts, so the store must be read again.
+    /// Discards what this coordinator has learned about the store, so that the next round reads it
+    /// again. Another cluster may have written cuts, or objects may be gone.
     fn forget_store(&mut self) {
         self.next_id = None;
         self.unwritten = None;
@@ -425,7 +428,9 @@ impl Rounds<'_> {
         Ok(())
     }
 
-    /// Brings a cut up to the present. Returns why it is not complete.
+    /// Turns the previous cut into one of the present state: reads the bounds of all logs, lets the
+    /// leaders save their batches, and stores the metadata. Returns why the result is incomplete,
+    /// if it is.
     async fn fill(&mut self, cut: &mut Cut) -> Option<Fault> {
         let backup = self.backup;
         let tiered = &self.backup.tiered;

@@ -56,7 +56,7 @@ pub struct Backup {
     /// Held during the step `Save`, so that overlapping requests do not double the memory for
     /// packs.
     saving: tokio::sync::Mutex<()>,
-    /// When the age was last reported, and its value then.
+    /// When the coordinator last reported the age of the backup, and that age.
     age: Mutex<Option<(Instant, Duration)>>,
     /// The number of consecutive rounds whose uploads have succeeded. It starts at the maximum, so
     /// that the first round uploads with full concurrency.
@@ -142,7 +142,8 @@ impl Backup {
         }
     }
 
-    /// Answers the coordinator on another broker. The work ends if the caller stops waiting.
+    /// Executes a request of the coordinator on the thread of the backup. The work is cancelled if
+    /// the caller drops the future.
     pub fn answer(self: Arc<Self>, request: Bytes) -> BoxFuture<'static, Result<Vec<u8>, Fault>> {
         let jobs = self.jobs.clone();
         let (mut sender, receiver) = oneshot::channel();

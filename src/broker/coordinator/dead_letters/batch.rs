@@ -136,6 +136,7 @@ impl BatchRules {
     }
 }
 
+/// Fills one batch with letters, while it walks through the offsets and the originals in step.
 struct Builder<'a, I: Iterator> {
     letters: &'a Letters,
     offsets: Peekable<I>,
@@ -146,6 +147,7 @@ struct Builder<'a, I: Iterator> {
     next_offset: i64,
 }
 
+/// The key and the value of a letter.
 type Content<'a> = [Option<&'a [u8]>; 2];
 
 // These methods return `None` once the batch is full or has all letters, so that `?` ends the work.

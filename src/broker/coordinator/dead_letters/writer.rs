@@ -67,6 +67,7 @@ pub struct NotWritten {
     pub first_missing: i64,
 }
 
+/// Why letters cannot be written. In the messages, "it" is the dead-letter topic.
 #[derive(Debug, thiserror::Error)]
 enum Failure {
     #[error("its name does not begin with errors.deadletterqueue.topic.name.prefix")]

@@ -51,6 +51,7 @@ enum Committer {
     Outsider,
 }
 
+/// Whether a commit beyond the surviving records is a position in new records or in lost ones.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Verdict {
     Valid,

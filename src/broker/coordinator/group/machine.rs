@@ -131,6 +131,8 @@ pub(super) fn member_deadlines(group: &Arc<str>, member: &Arc<str>) -> [Deadline
     .map(|deadline| deadline(group.clone(), member.clone()))
 }
 
+/// Work that the state machine cannot do itself. It starts once the records of its event are
+/// committed, and its result arrives as another request.
 #[derive(Clone, Debug)]
 pub enum Effect {
     /// Resolves regular expressions to topics and sends `StoreResolvedRegexes`.

@@ -112,6 +112,7 @@ impl WriteQueues {
     }
 }
 
+/// A write that was merged from several, with the senders for the result of each.
 type Merged = (WriteState, Vec<oneshot::Sender<Written>>);
 
 impl Turn {
@@ -210,6 +211,7 @@ pub(super) struct Outboxes {
     tasks: Tasks,
 }
 
+/// The writes of one group that wait to be sent to one broker.
 #[derive(Default)]
 struct Outbox {
     writes: VecDeque<Waiting<WriteState>>,

@@ -54,6 +54,7 @@ pub(crate) struct TxnSettings {
     pub(crate) version: Box<dyn Fn() -> i16 + Send + Sync>,
 }
 
+/// The transactional ids of one partition of `__transaction_state`. Only `ids` is durable.
 pub struct TxnMachine {
     settings: Arc<TxnSettings>,
     coordinator_epoch: i32,

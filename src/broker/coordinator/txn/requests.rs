@@ -66,6 +66,7 @@ pub struct AddPartitions {
     pub mode: AddMode,
 }
 
+/// Who sends an [`AddPartitions`], and for what purpose.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum AddMode {
     /// The producer adds partitions before it writes to them (transaction version 1).

@@ -34,6 +34,7 @@ pub(crate) enum ElectionAction {
     Warn(ElectionWarning),
 }
 
+/// Why a leader gives up its leadership.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum ResignationCause {
     NoMajorityResponds,
@@ -45,6 +46,7 @@ pub(crate) enum ResignationCause {
     LaterEpoch,
 }
 
+/// A state of the elections that is logged for the operator.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum ElectionWarning {
     /// This voter still needs responses before it takes part. The others may have a leader.

@@ -44,6 +44,7 @@ pub(super) struct Campaign {
     is_hurried: bool,
 }
 
+/// The steps in the table at the top of this file. A time is that at which the step ends.
 #[derive(Debug)]
 enum CampaignStep {
     Start,
@@ -55,6 +56,7 @@ enum CampaignStep {
     BackingOff(Instant),
 }
 
+/// A pre-vote that still waits for the responses of the `silent` voters.
 #[derive(Debug)]
 struct OpenPreVote {
     began: Instant,

@@ -1,9 +1,10 @@
 //! Draws two conclusions from the responses to a pre-vote (KIP-996): whether a voter stands for
-//! election, and what a voter that has lost its log may have promised before.
+//! election, and what a voter that has lost its log may have *promised* before, that is, in which
+//! epochs it may have voted and which records it may have acknowledged.
 //!
 //! Raft relies on each voter to remember its votes and the records that it has acknowledged. Every
-//! vote and every commit involved a majority, so enough of the other voters together remember them
-//! too. Until a voter has their responses, it neither votes nor acknowledges.
+//! election and every commit involved a majority, so enough of the other voters together remember
+//! them too. Until a voter has their responses, it is *passive*: it neither votes nor acknowledges.
 
 use crate::rpc::wire::PreVoteResponse;
 use crate::storage::eligibility::{EpochAndOffset, LostPromises};

@@ -41,6 +41,7 @@ const FAILURES_PER_WARNING: u32 = 100;
 /// An election can cause this many failures in a row, so the periodic warning begins after them.
 const FAILURES_OF_ELECTION: u32 = 25;
 
+/// Finds the leader of the quorum, and fetches the metadata log from it into the copy `C`.
 pub(crate) struct Observer<C> {
     shared: Arc<Shared>,
     log: C,

@@ -24,6 +24,7 @@ use barnabas_protocol::records::batch::Batch;
 
 const LOGGER: &str = "barnabas::quorum::observer::observer_log";
 
+/// The metadata log of a broker. It applies the committed records, and writes its own snapshots.
 pub(crate) struct ObserverLog {
     shared: Arc<Shared>,
     loader: MetadataLoader,

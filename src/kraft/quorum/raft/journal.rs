@@ -53,6 +53,7 @@ pub(crate) struct ProposalQueue {
     closed: Notify,
 }
 
+/// The queued appends of one leadership.
 #[derive(Debug)]
 struct AppendQueue {
     epoch: i32,

@@ -59,6 +59,7 @@ pub(super) struct FetchedRequest {
     pub(super) response: oneshot::Sender<Result<i32, RejectedRequest>>,
 }
 
+/// What the execution of requests needs from the running controller.
 pub(super) struct VoterRequests<'a> {
     pub(super) raft: &'a Raft<RaftTypes>,
     pub(super) shared: &'a Arc<Shared>,

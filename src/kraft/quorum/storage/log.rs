@@ -62,6 +62,7 @@ pub(crate) struct IndexAndEpoch {
     pub(crate) epoch: i32,
 }
 
+/// The open metadata log.
 #[derive(Debug)]
 pub(crate) struct MetadataLog {
     config: MetadataLogConfig,

@@ -47,6 +47,7 @@ pub struct SnapshotId {
     pub epoch: i32,
 }
 
+/// The decoded records of a snapshot file.
 #[derive(Debug, Default)]
 pub(crate) struct SnapshotContent {
     pub(crate) records: Vec<Record>,

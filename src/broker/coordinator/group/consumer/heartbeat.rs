@@ -68,6 +68,7 @@ impl GroupDraft<'_> {
     }
 }
 
+/// The records and the response of a heartbeat, and what is needed to set its timers.
 pub(super) struct HeartbeatOutcome {
     pub(super) records: Vec<GroupRecord>,
     /// All members of a group that was just converted to the consumer protocol.

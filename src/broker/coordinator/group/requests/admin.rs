@@ -75,6 +75,7 @@ pub struct EndSession {
 #[derive(Clone, Debug)]
 pub struct SummarizeGroups;
 
+/// What the metrics report about one group.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct GroupSummary {
     pub group: Arc<str>,
@@ -157,6 +158,7 @@ pub struct ListRebalances {
     pub group: Arc<str>,
 }
 
+/// One rebalance in the history of a group.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ListedRebalance {
     /// The beginning, in milliseconds since 1970.

@@ -41,6 +41,7 @@ pub(super) struct DecisionInputs<'a> {
     pub(super) size_max: usize,
 }
 
+/// The records and the response of a heartbeat, and the initialization that it starts.
 pub(super) struct HeartbeatOutcome {
     pub(super) records: Vec<GroupRecord>,
     /// The states to create once the records are committed.

@@ -91,6 +91,8 @@ impl Member {
     }
 }
 
+/// A group with the classic protocol. Unlike the other types, it is changed in memory first, and
+/// written as a whole only at certain points, such as the end of a rebalance.
 #[derive(Clone, Debug)]
 pub(crate) struct ClassicGroup {
     pub(crate) id: Arc<str>,

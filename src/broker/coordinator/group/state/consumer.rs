@@ -261,6 +261,8 @@ pub(crate) struct Resolution {
     pub(crate) at_ms: i64,
 }
 
+/// A group with the consumer protocol. The private fields are indexes, which the replay of records
+/// keeps in step with `members` and `regexes`.
 #[derive(Clone, Debug)]
 pub(crate) struct ConsumerGroup {
     pub(crate) id: Arc<str>,

@@ -38,6 +38,7 @@ struct CurrentRebalance {
     awaited: FastMap<Arc<str>, Wait>,
 }
 
+/// Since when a rebalance waits for one member, and the client of that member.
 #[derive(Debug)]
 struct Wait {
     since: Instant,

@@ -12,6 +12,7 @@ use crate::group::streams_schemas::{
 };
 use barnabas_protocol::messages::streams::{Endpoint, KeyValue};
 
+/// A member of a streams group. `metadata` and `current` each have their own record.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(crate) struct StreamsMember {
     pub(crate) id: Arc<str>,

@@ -76,6 +76,7 @@ struct Task {
     owners: Vec<usize>,
 }
 
+/// A member that has the state of a task on its disk, up to this offset of the changelog.
 #[derive(Clone, Copy)]
 struct FormerCopy {
     member: usize,
@@ -202,6 +203,7 @@ struct Process {
     threads: BTreeSet<Thread>,
 }
 
+/// A member of a process with the number of tasks that it has got so far.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 struct Thread {
     tasks: usize,

@@ -47,6 +47,7 @@ pub(super) struct DecisionInputs<'a> {
     pub(super) is_initial_delay: bool,
 }
 
+/// The records and the response of a heartbeat, and the changes in memory that follow the append.
 pub(super) struct HeartbeatOutcome {
     pub(super) records: Vec<GroupRecord>,
     pub(super) result: StreamsHeartbeatResult,

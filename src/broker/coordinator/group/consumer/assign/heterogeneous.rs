@@ -31,6 +31,7 @@ struct Topic {
     owners: Vec<Option<usize>>,
 }
 
+/// The assignment while it is being computed.
 struct Builder<'a> {
     group: &'a GroupSpec,
     topics: BTreeMap<TopicId, Topic>,

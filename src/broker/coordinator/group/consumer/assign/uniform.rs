@@ -26,6 +26,7 @@ pub(super) fn assign(group: &GroupSpec) -> Vec<Arc<Assignment>> {
     builder.assignments
 }
 
+/// The assignment while it is being computed.
 struct Builder<'a> {
     group: &'a GroupSpec,
     topics: &'a BTreeSet<TopicId>,
