@@ -125,7 +125,7 @@ impl LeaderConnections {
     }
 
     /// Records that a broker has responded that it is not the leader. If that happens again after
-    /// [`RECONNECT_AFTER_REFUSALS`], its connections are closed: they may have been opened while
+    /// `RECONNECT_AFTER_REFUSALS`, its connections are closed: they may have been opened while
     /// another broker had its address.
     pub fn record_refusal(&self, leader: NodeId) {
         let now = clock::now();
