@@ -17,8 +17,8 @@ use super::definition::{API_VERSIONS_KEY, Api, Handler, Interceptor, METADATA_KE
 use super::serve::{Execution, ReceivedRequest, ReplyFuture, RequestFacts};
 use super::text::to_str_bytes;
 use super::throttle::ClientThrottle;
-use super::versions;
 use super::workers::{BrokerHandles, WorkerServices};
+use crate::cluster::versions;
 use barnabas_base::logging::debug;
 use barnabas_net::memory_account::Holder;
 use barnabas_net::{CloseConnection, EncodedReply, Received, Replies};

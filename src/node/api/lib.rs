@@ -12,13 +12,9 @@
 //!
 //! The handlers, by subject:
 //! - `data`: writes and reads records.
-//! - `groups`: groups and their offsets.
-//! - `transactions`: producer ids and transactions.
+//! - `coordinators`: groups, their offsets, and transactions.
 //! - `admin`: topics, options, elections, reassignments and log directories.
 //! - `cluster`: metadata for clients, and the requests of other nodes.
-//! - `security`: SASL, ACLs and quotas.
-//! - `telemetry`: the metrics that clients push.
-//! - `versions`: ApiVersions.
 //! - `forward`: a broker passes a request to the active controller.
 //! - `local_client`: a broker sends such requests on its own behalf.
 //! - `console`: a broker acts for the user of a console.
@@ -44,6 +40,7 @@
 //! - `refusals`: error responses that several APIs create in the same way.
 //! - `errors`: Kafka's error codes for the faults of logs and partitions.
 //! - `text`: names and error messages in responses.
+//! - `verification`: checks writes against their transaction.
 
 mod access;
 pub mod activity;
@@ -55,6 +52,7 @@ mod cluster;
 pub mod console;
 pub mod context;
 pub mod controller;
+mod coordinators;
 mod data;
 pub mod definition;
 mod dispatch;
@@ -62,7 +60,6 @@ mod envelope;
 mod errors;
 pub mod faults;
 mod forward;
-mod groups;
 mod interceptor;
 mod listing;
 mod local_client;
@@ -70,7 +67,6 @@ mod private;
 mod refusals;
 mod response_errors;
 mod route;
-mod security;
 mod serve;
 mod service;
 pub mod state;
@@ -78,11 +74,9 @@ pub mod stats;
 mod storing;
 mod summary;
 mod table;
-mod telemetry;
 pub mod text;
 mod throttle;
-mod transactions;
-mod versions;
+mod verification;
 mod workers;
 
 #[cfg(test)]

@@ -35,14 +35,14 @@ use kafka_protocol::messages::{
 use kafka_protocol::protocol::HeaderVersion;
 
 use super::faults::{self, ClientApi, Injectable};
+use crate::admin::{security, telemetry};
+use crate::cluster::versions;
 use crate::context::{NodeContext, RequestContext};
 use crate::controller::ControllerContext;
+use crate::coordinators::{groups, transactions};
 use crate::definition::{Api, Handlers, Pipelining};
 use crate::serve::{self, Reply};
-use crate::{
-    admin, cluster, console, data, envelope, forward, groups, security, telemetry, transactions,
-    versions,
-};
+use crate::{admin, cluster, console, data, envelope, forward};
 use barnabas_coordinator::share_state::{
     DeleteState, InitializeState, ReadState, ReadSummary, WriteState,
 };
@@ -237,9 +237,9 @@ macro_rules! pipelining {
 apis! {
     // request                          key versions               roles; handlers
     ProduceRequest                       0 [3..=13, listed from 0] Broker pipelined; data::produce::produce;
-    FetchRequest                         1 [4..=18]                Both pipelined_if_small; data::fetch::fetch, cluster::metadata_log::fetch;
+    FetchRequest                         1 [4..=18]                Both pipelined_if_small; data::fetch::fetch, data::metadata_log::fetch;
     ListOffsetsRequest                   2 [1..=11]                Broker; data::list_offsets::list_offsets;
-    MetadataRequest                      3 [0..=13]                Broker; cluster::metadata::metadata;
+    MetadataRequest                      3 [0..=13]                Broker; data::metadata::metadata;
     OffsetCommitRequest                  8 [2..=10]                Broker; groups::offsets::commit;
     OffsetFetchRequest                   9 [1..=10]                Broker repeatable; groups::offset_fetch::fetch;
     FindCoordinatorRequest              10 [0..=6]                 Broker; groups::find_coordinator::find;
@@ -288,8 +288,8 @@ apis! {
     AlterPartitionRequest               56 [2..=3]                 Controller; cluster::replica_changes::alter_partition;
     UpdateFeaturesRequest               57 [0..=2]                 Forwarded; cluster::quorum::update_features;
     EnvelopeRequest                     58 [0..=0]                 Controller; open_envelope;
-    FetchSnapshotRequest                59 [0..=1]                 Controller; cluster::metadata_log::fetch_snapshot;
-    DescribeClusterRequest              60 [0..=2]                 Both; cluster::metadata::describe_cluster;
+    FetchSnapshotRequest                59 [0..=1]                 Controller; data::metadata_log::fetch_snapshot;
+    DescribeClusterRequest              60 [0..=2]                 Both; data::metadata::describe_cluster;
     DescribeProducersRequest            61 [0..=0]                 Broker repeatable; transactions::producers::describe_producers;
     BrokerRegistrationRequest           62 [0..=4]                 Controller; cluster::registration::register_broker;
     BrokerHeartbeatRequest              63 [0..=2]                 Controller; cluster::registration::heartbeat;
@@ -304,7 +304,7 @@ apis! {
     PushTelemetryRequest                72 [0..=0]                 Broker; telemetry::push;
     AssignReplicasToDirsRequest         73 [0..=0]                 Controller; cluster::replica_changes::assign_to_dirs;
     ListConfigResourcesRequest          74 [0..=1]                 Broker; admin::configs::list_resources;
-    DescribeTopicPartitionsRequest      75 [0..=0]                 Broker; cluster::metadata::describe_topic_partitions;
+    DescribeTopicPartitionsRequest      75 [0..=0]                 Broker; data::metadata::describe_topic_partitions;
     ShareGroupHeartbeatRequest          76 [1..=1]                 Broker; groups::share::heartbeat;
     ShareGroupDescribeRequest           77 [1..=1]                 Broker repeatable; groups::share::describe;
     ShareFetchRequest                   78 [1..=2]                 Broker; data::share::fetch::share_fetch;
@@ -323,7 +323,7 @@ apis! {
     DeleteShareGroupOffsetsRequest      92 [0..=0]                 Broker; groups::share_offsets::delete;
     StreamsGroupTopologyDescriptionUpdateRequest 93 [0..=0]        Broker; groups::streams::update_description;
     UnregisterControllerRequest         94 [0..=0]                 Forwarded; cluster::registration::unregister_controller;
-    VoterMessageRequest              16962 [0..=0]                 Controller; cluster::metadata_log::voter_message;
+    VoterMessageRequest              16962 [0..=0]                 Controller; data::metadata_log::voter_message;
     RegistryMessageRequest           16963 [0..=0]                 Broker; cluster::registry::registry_message;
     ConsoleMessageRequest            16964 [0..=0]                 Broker; console_message;
     BackupMessageRequest             16965 [0..=0]                 Broker; cluster::backup::backup_message;

@@ -9,6 +9,8 @@
 //! - `elections`: elects the leaders of partitions.
 //! - `reassignments`: moves replicas between brokers.
 //! - `log_dirs`: describes log directories, and moves replicas between them.
+//! - `security`: SASL, ACLs and quotas.
+//! - `telemetry`: the metrics that clients push.
 
 pub(crate) mod config_changes;
 pub(crate) mod configs;
@@ -18,4 +20,6 @@ pub(crate) mod log_dirs;
 pub(crate) mod loggers;
 pub(crate) mod reassignments;
 pub(crate) mod records;
+pub(crate) mod security;
+pub(crate) mod telemetry;
 pub(crate) mod topics;

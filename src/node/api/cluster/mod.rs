@@ -1,19 +1,17 @@
 //! The handlers that describe the cluster, and those with which its nodes work together.
 //!
-//! - `metadata`: describes brokers, topics and partitions to clients.
 //! - `quorum`: describes the quorum, updates features and unregisters brokers.
 //! - `voters`: adds and removes voters of the quorum.
 //! - `registration`: nodes register with the controller and send heartbeats.
 //! - `replica_changes`: brokers report ISR changes and the directories of their replicas.
-//! - `metadata_log`: replicates the metadata log.
 //! - `registry`: brokers pass on requests to the schema registry.
 //! - `backup`: the steps of the backup, and the records of a restored topic.
+//! - `versions`: ApiVersions.
 
 pub(crate) mod backup;
-pub(crate) mod metadata;
-pub(crate) mod metadata_log;
 pub(crate) mod quorum;
 pub(crate) mod registration;
 pub(crate) mod registry;
 pub(crate) mod replica_changes;
+pub(crate) mod versions;
 pub(crate) mod voters;

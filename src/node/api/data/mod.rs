@@ -10,9 +10,13 @@
 //! - `share`: ShareFetch and ShareAcknowledge.
 //! - `list_offsets`: ListOffsets and OffsetForLeaderEpoch.
 //! - `traffic`: counts writes and reads for metrics.
+//! - `metadata`: describes brokers, topics and partitions to clients.
+//! - `metadata_log`: replicates the metadata log.
 
 pub(crate) mod fetch;
 pub(crate) mod list_offsets;
+pub(crate) mod metadata;
+pub(crate) mod metadata_log;
 pub(crate) mod produce;
 mod produce_order;
 mod produce_outcomes;

@@ -19,8 +19,7 @@ use super::produce_outcomes::{
 };
 use crate::context::RequestContext;
 use crate::serve::{Refuse, Reply};
-use crate::transactions::producers::producer_epoch;
-use crate::transactions::verification::{ProducerProtocol, WritingTransaction};
+use crate::verification::{ProducerProtocol, WritingTransaction, producer_epoch};
 use barnabas_base::{FastMap, TopicId};
 use barnabas_config::share::{ACCEPTS_DEAD_LETTERS, DEAD_LETTER_CLIENT_SUFFIX, is_true};
 use barnabas_log::producers::{PRODUCER_BYTES, TransactionVerification};

@@ -17,11 +17,10 @@ use kafka_protocol::messages::{
     OffsetCommitRequest, TxnOffsetCommitRequest, TxnOffsetCommitResponse,
 };
 
-use super::producers::producer_epoch;
-use super::verification::{ProducerProtocol, WritingTransaction};
 use crate::context::RequestContext;
-use crate::groups::offsets::{TopicsBy, commit_offsets};
+use crate::coordinators::groups::offsets::{TopicsBy, commit_offsets};
 use crate::serve::{Refuse, Reply};
+use crate::verification::{ProducerProtocol, WritingTransaction, producer_epoch};
 use barnabas_coordinator::entry::Producer;
 use barnabas_coordinator::shards;
 use barnabas_metadata::names::GROUP_METADATA_TOPIC;

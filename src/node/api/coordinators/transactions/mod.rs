@@ -3,11 +3,9 @@
 //! - `producers`: hands out producer ids, and describes the producers of partitions.
 //! - `lifecycle`: adds partitions to a transaction, ends it, and writes its markers.
 //! - `offsets`: commits offsets within a transaction.
-//! - `verification`: checks writes against their transaction.
 //! - `listing`: lists and describes transactions.
 
 pub(crate) mod lifecycle;
 pub(crate) mod listing;
 pub(crate) mod offsets;
 pub(crate) mod producers;
-pub(crate) mod verification;

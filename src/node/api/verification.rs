@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use crate::context::RequestContext;
 use crate::errors::partition_error;
+use barnabas_base::ProducerId;
 use barnabas_coordinator::txn::requests::{AddMode, AddPartitions, ProducerEpoch};
 use barnabas_log::producers::{TransactionVerification, TransactionalWrite};
 use barnabas_protocol::error::ErrorCode;
@@ -142,4 +143,12 @@ impl WritingTransaction<'_> {
             _ => code,
         }
     }
+}
+
+pub(crate) fn producer_epoch(
+    id: kafka_protocol::messages::ProducerId,
+    epoch: i16,
+) -> ProducerEpoch {
+    let id = ProducerId(id.0);
+    ProducerEpoch { id, epoch }
 }

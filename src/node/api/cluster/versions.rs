@@ -14,11 +14,11 @@ use kafka_protocol::messages::api_versions_response::{
 use kafka_protocol::messages::{ApiVersionsRequest, ApiVersionsResponse};
 use kafka_protocol::protocol::StrBytes;
 
-use super::context::NodeContext;
-use super::definition::Api;
-use super::serve::Refuse;
-use super::state::client_metrics::cut_property;
-use super::text::to_str_bytes;
+use crate::context::NodeContext;
+use crate::definition::Api;
+use crate::serve::Refuse;
+use crate::state::client_metrics::cut_property;
+use crate::text::to_str_bytes;
 use barnabas_base::NodeId;
 use barnabas_base::logging::info;
 use barnabas_metadata::image::features::KRAFT_VERSION;

@@ -24,10 +24,11 @@ use kafka_protocol::messages::{
     AddPartitionsToTxnResponse, EndTxnRequest, EndTxnResponse, WriteTxnMarkersResponse,
 };
 
-use super::producers::{fencing_code, producer_epoch};
+use super::producers::fencing_code;
 use crate::context::RequestContext;
 use crate::serve::{Refuse, Reply};
 use crate::text::{to_arc_str, topic_name};
+use crate::verification::producer_epoch;
 use barnabas_base::TopicPartition;
 use barnabas_coordinator::shards;
 use barnabas_coordinator::txn::requests::{AddMode, AddPartitions, EndTransaction, Marker};

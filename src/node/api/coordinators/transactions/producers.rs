@@ -22,6 +22,7 @@ use crate::controller::ControllerContext;
 use crate::errors::partition_error;
 use crate::serve::{Refuse, Reply};
 use crate::text::{error_message, to_arc_str};
+use crate::verification::producer_epoch;
 use barnabas_base::{NodeId, ProducerId};
 use barnabas_controller::requests::{AllocateProducerIds, ProducerIdBlock};
 use barnabas_coordinator::txn::TxnMachine;
@@ -38,14 +39,6 @@ const NO_PRODUCER_ID: i64 = -1;
 
 /// The longest time that a request waits for the controller to assign producer ids.
 const ALLOCATION_TIMEOUT: Duration = Duration::from_secs(3);
-
-pub(crate) fn producer_epoch(
-    id: kafka_protocol::messages::ProducerId,
-    epoch: i16,
-) -> ProducerEpoch {
-    let id = ProducerId(id.0);
-    ProducerEpoch { id, epoch }
-}
 
 /// Replaces PRODUCER_FENCED for producers from before KIP-588.
 pub(super) fn fencing_code(code: ErrorCode, knows_producer_fenced: bool) -> ErrorCode {

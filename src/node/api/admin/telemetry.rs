@@ -10,10 +10,10 @@ use kafka_protocol::messages::{
     PushTelemetryResponse,
 };
 
-use super::context::RequestContext;
-use super::serve::Reply;
-use super::state::client_metrics::Origin;
-use super::text::to_str_bytes;
+use crate::context::RequestContext;
+use crate::serve::Reply;
+use crate::state::client_metrics::Origin;
+use crate::text::to_str_bytes;
 use barnabas_base::Uuid;
 use barnabas_os::random;
 use barnabas_protocol::error::Refusal;
