@@ -43,7 +43,7 @@ use kafka_protocol::messages::txn_offset_commit_request::TxnOffsetCommitRequestT
 use kafka_protocol::messages::*;
 use kafka_protocol::protocol::{Decodable, HeaderVersion, Request, StrBytes};
 
-use super::table::APIS;
+use super::table::all_apis;
 use crate::definition::find_api;
 use barnabas_base::{LeaderEpoch, TopicId};
 use barnabas_coordinator::share_state::{
@@ -145,7 +145,7 @@ pub(super) fn streams_join() -> StreamsGroupHeartbeatRequest {
 }
 
 fn latest_version<R: Request>() -> i16 {
-    find_api(APIS, R::KEY).unwrap().max
+    find_api(all_apis(), R::KEY).unwrap().max
 }
 
 pub(super) fn text(text: &'static str) -> StrBytes {

@@ -17,7 +17,7 @@ use super::access_cases_test::{
 };
 use super::faults::RequestControls;
 use super::new_interceptor;
-use super::table::APIS;
+use super::table::all_apis;
 use crate::activity;
 use crate::console::{self, Task};
 use crate::context::{BrokerServices, NodeServices};
@@ -133,7 +133,6 @@ impl TestBroker {
     pub(super) async fn controlled(controls: Arc<RequestControls>) -> Self {
         let mut broker = Self::with(None, Vec::new()).await;
         broker.dispatcher = ApiDispatcher::for_broker(
-            APIS,
             &broker.services,
             Some(new_interceptor(controls, Connections::new())),
         );
@@ -192,6 +191,7 @@ impl TestBroker {
             .await
             .unwrap();
         let common = Arc::new(NodeServices {
+            apis: all_apis(),
             console_sessions: Default::default(),
             membership: barnabas_config::Membership::Alone,
             node_id: NODE_ID,
@@ -227,7 +227,6 @@ impl TestBroker {
             location: quorum.location(),
             connector: NodeConnector::new("CONTROLLER", None),
             local: Some(Arc::new(LocalDispatcher::new(
-                APIS,
                 controller.clone(),
                 "CONTROLLER",
             ))),
@@ -290,9 +289,9 @@ impl TestBroker {
         let address = SocketAddr::from((Ipv4Addr::LOCALHOST, 9092));
         Self {
             metadata,
-            dispatcher: ApiDispatcher::for_broker(APIS, &services, None),
+            dispatcher: ApiDispatcher::for_broker(&services, None),
             services,
-            controller: ApiDispatcher::for_controller(APIS, controller),
+            controller: ApiDispatcher::for_controller(controller),
             session: Arc::new(Session {
                 // Requests for delegation tokens need a listener with authentication.
                 listener: "SASL_PLAINTEXT".into(),
@@ -315,7 +314,7 @@ impl TestBroker {
 
     /// Sends a request in the latest version that this broker supports.
     async fn send<R: Request>(&self, request: &R) -> R::Response {
-        let api = find_api(APIS, R::KEY).unwrap();
+        let api = find_api(all_apis(), R::KEY).unwrap();
         self.send_version(request, api.max).await
     }
 
@@ -327,7 +326,7 @@ impl TestBroker {
 
     /// Returns the frame of the response; `None` if the connection is closed or gets none.
     pub(super) async fn call(&self, frame: Bytes) -> Option<Bytes> {
-        let api = find_api(APIS, frame.clone().get_i16()).unwrap();
+        let api = find_api(all_apis(), frame.clone().get_i16()).unwrap();
         let dispatcher = match api.handlers.broker {
             Some(_) => &self.dispatcher,
             None => &self.controller,
@@ -357,7 +356,7 @@ impl TestBroker {
             principal: Principal::ANONYMOUS,
             host: [127, 0, 0, 1].into(),
         };
-        let answer = console::execute(APIS, self.services.clone(), &caller, Task::Refusals);
+        let answer = console::execute(self.services.clone(), &caller, Task::Refusals);
         serde_json::from_slice(&answer.await.unwrap()).unwrap()
     }
 
@@ -375,7 +374,7 @@ impl TestBroker {
 
     /// Sends the request of a case, and returns the response as text.
     async fn respond_to(&self, case: &Case) -> String {
-        let api = find_api(APIS, case.key).unwrap();
+        let api = find_api(all_apis(), case.key).unwrap();
         let dispatcher = if api.handlers.broker.is_none() || case.is_for_controller {
             &self.controller
         } else {
@@ -491,7 +490,7 @@ async fn the_console_shows_why_a_request_with_acks_0_has_closed_its_connection()
 #[test]
 fn every_api_has_a_case() {
     let keys: Vec<i16> = cases().into_iter().map(|case| case.key).collect();
-    for api in APIS {
+    for api in all_apis() {
         let mut exempt = ASK_NOTHING.iter().map(|(name, _)| *name);
         assert!(
             keys.contains(&api.key) || exempt.any(|name| name == api.request_type),
@@ -512,7 +511,7 @@ fn has_authorization_error(response: &str) -> bool {
 #[tokio::test]
 async fn every_api_is_denied_without_its_permissions_and_served_with_exactly_these() {
     for case in cases().into_iter().chain(further_cases()) {
-        let name = find_api(APIS, case.key).unwrap().name();
+        let name = find_api(all_apis(), case.key).unwrap().name();
         let name = format!("{name} {:?}", case.needed);
         let mut broker = TestBroker::new(EVERYTHING).await;
         if case.key == DeleteShareGroupOffsetsRequest::KEY {
@@ -575,7 +574,7 @@ async fn a_controller_decides_nothing_with_an_image_that_has_not_caught_up() {
     Arc::make_mut(&mut broker.session).kind = ListenerKind::Controller;
     broker.metadata.send_modify(|it| it.end_offset = 0);
     for mut case in cases().into_iter().chain(further_cases()) {
-        let api = find_api(APIS, case.key).unwrap();
+        let api = find_api(all_apis(), case.key).unwrap();
         if api.handlers.controller.is_some() {
             case.is_for_controller = true;
             let codes = error_codes(&broker.respond_to(&case).await);
@@ -617,7 +616,7 @@ async fn refusals_equal_those_of_kafka() {
         // The responses in the file have no frame size.
         let kafkas = [&[0; 4], &frame(fields[3])[..]].concat();
         let kafkas = without_java_object(&(case.format_response)(kafkas.into(), version));
-        let name = find_api(APIS, key).unwrap().name();
+        let name = find_api(all_apis(), key).unwrap().name();
         assert_eq!(ours, kafkas, "{name} v{version}");
     }
 }
@@ -815,7 +814,7 @@ async fn pause_after(broker: &TestBroker, frame: Bytes) -> u128 {
 async fn throttled_clients_learn_their_throttle_time() {
     let broker = broker_with_exceeded_quota(&[]).await;
     for case in cases() {
-        let api = find_api(APIS, case.key).unwrap();
+        let api = find_api(all_apis(), case.key).unwrap();
         let name = api.name();
         let latest = api.max;
         // The rate must not have left the window, however long the previous request took.

@@ -6,9 +6,11 @@ use std::ops::Deref;
 use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
+use futures_util::future::BoxFuture;
 use kafka_protocol::messages::GroupId;
 use kafka_protocol::messages::create_topics_request::CreatableTopic;
 use kafka_protocol::protocol::StrBytes;
+use serde_json::Value;
 use tokio::sync::watch;
 
 use barnabas_authentication::tls::TlsListeners;
@@ -42,7 +44,7 @@ use barnabas_security::session::Session;
 use barnabas_share::ShareManager;
 use barnabas_state_machine::request::Request;
 
-use super::console::SessionStore;
+use super::definition::Api;
 use super::errors::partition_error;
 use super::state::advertised::AdvertisedAddresses;
 use super::state::budgets::Budgets;
@@ -66,6 +68,8 @@ const METADATA_WAIT_MAX: Duration = Duration::from_secs(30);
 
 /// The services that a broker and a controller each have.
 pub struct NodeServices {
+    /// All APIs, sorted by key.
+    pub apis: &'static [Api],
     pub node_id: NodeId,
     pub cluster_id: String,
     /// The id of this process.
@@ -93,6 +97,13 @@ pub struct NodeServices {
     /// What the console shows of clients. That of a controller never records.
     pub activity: Arc<Activity>,
     pub console_sessions: OnceLock<Weak<dyn SessionStore>>,
+}
+
+/// The sessions of this node's console, for the consoles of other nodes behind the same address.
+pub trait SessionStore: Send + Sync {
+    /// Returns null unless the session is valid.
+    fn describe<'a>(&'a self, id: &'a str) -> BoxFuture<'a, Value>;
+    fn end(&self, id: &str);
 }
 
 impl NodeServices {

@@ -7,11 +7,11 @@ use kafka_protocol::messages::{
     AddPartitionsToTxnRequest, FetchRequest, GetTelemetrySubscriptionsRequest,
     PushTelemetryRequest, WriteTxnMarkersRequest,
 };
-use kafka_protocol::protocol::Request;
+use kafka_protocol::protocol::{HeaderVersion, Request};
 
 use super::context::RequestContext;
 use super::controller::ControllerContext;
-use super::serve::{ReceivedRequest, ReplyFuture};
+use super::serve::{NoRefusal, ReceivedRequest, ReplyFuture};
 use barnabas_protocol::chunk::Chunks;
 use barnabas_protocol::error::Refusal;
 use barnabas_protocol::header::RequestPrefix;
@@ -19,6 +19,7 @@ use barnabas_protocol::private_apis::is_private;
 use barnabas_security::session::ListenerKind;
 
 /// One Kafka API: its versions, where it is served, and its handler.
+#[derive(Clone, Copy)]
 pub struct Api {
     pub key: i16,
     pub request_type: &'static str,
@@ -32,7 +33,7 @@ pub struct Api {
     pub is_flexible: fn(i16) -> bool,
     pub handlers: Handlers,
     /// Decodes the body of a request, and encodes its refusal.
-    pub refuse: fn(RequestPrefix, &Bytes, &Refusal) -> Option<Chunks>,
+    pub refuse: fn(RequestPrefix, &Bytes, &Refusal) -> Result<Chunks, NoRefusal>,
 }
 
 impl Api {
@@ -79,6 +80,11 @@ pub(crate) const API_VERSIONS_KEY: i16 = 18;
 /// The APIs of the share coordinator.
 const SHARE_STATE_KEYS: RangeInclusive<i16> = 83..=87;
 
+/// Whether a version of a request has tagged fields and compact lengths (KIP-482).
+pub(crate) fn is_flexible<R: HeaderVersion>(version: i16) -> bool {
+    R::header_version(version) >= 2
+}
+
 /// Finds an API in a table that is sorted by key.
 pub fn find_api(apis: &[Api], key: i16) -> Option<&Api> {
     let index = apis.binary_search_by_key(&key, |api| api.key).ok()?;
@@ -99,6 +105,7 @@ pub trait Interceptor: Send + Sync {
 }
 
 /// The handlers of an API on the listeners of a broker and of a controller.
+#[derive(Clone, Copy)]
 pub struct Handlers {
     pub broker: Option<Handler<RequestContext>>,
     pub controller: Option<Handler<ControllerContext>>,

@@ -7,14 +7,13 @@ use bytes::Bytes;
 use tracing::{Level, enabled};
 
 use super::activity;
-use super::admin::loggers::REQUEST_LOG_TARGET;
 use super::admission::{Demand, UNRESERVED_BYTES, admit, admit_repeatable};
 use super::context::{NodeContext, NodeServices, RequestContext};
 use super::controller::{ControllerContext, ControllerServices, RequestOrigin};
 use super::data::simple_fetch::fetch_immediately;
 use super::data::simple_produce::produce_immediately;
 use super::definition::{API_VERSIONS_KEY, Api, Handler, Interceptor, METADATA_KEY, find_api};
-use super::serve::{Execution, ReceivedRequest, ReplyFuture, RequestFacts};
+use super::serve::{Execution, REQUEST_LOG_TARGET, ReceivedRequest, ReplyFuture, RequestFacts};
 use super::text::to_str_bytes;
 use super::throttle::ClientThrottle;
 use super::workers::{BrokerHandles, WorkerServices};
@@ -36,45 +35,36 @@ use barnabas_security::session::Session;
 const LOGGER: &str = REQUEST_LOG_TARGET;
 
 pub(crate) fn call_broker(
-    apis: &'static [Api],
     handles: &BrokerHandles,
     session: &Arc<Session>,
     frame: Bytes,
 ) -> ReplyFuture {
-    enter_broker(apis, handles, session, frame, |_, handler, ctx, call| {
+    enter_broker(handles, session, frame, |_, handler, ctx, call| {
         handler(ctx, call)
     })
 }
 
 /// Like [`call_broker`], with injected faults and a journal for the requests of clients.
 pub(crate) fn call_controlled_broker(
-    apis: &'static [Api],
     handles: &BrokerHandles,
     interceptor: Arc<dyn Interceptor>,
     session: &Arc<Session>,
     frame: Bytes,
 ) -> ReplyFuture {
-    enter_broker(
-        apis,
-        handles,
-        session,
-        frame,
-        move |api, handler, ctx, call| {
-            // The nodes of `barnabas dev` have a listener of their own for each other.
-            let endpoints = &ctx.node.options.startup_config().endpoints;
-            let is_exempt = *ctx.session.listener == *endpoints.inter_broker
-                || api.is_between_nodes(ctx.session.kind, ctx.version);
-            if is_exempt {
-                handler(ctx, call)
-            } else {
-                interceptor.intercept(ctx, call, handler)
-            }
-        },
-    )
+    enter_broker(handles, session, frame, move |api, handler, ctx, call| {
+        // The nodes of `barnabas dev` have a listener of their own for each other.
+        let endpoints = &ctx.node.options.startup_config().endpoints;
+        let is_exempt = *ctx.session.listener == *endpoints.inter_broker
+            || api.is_between_nodes(ctx.session.kind, ctx.version);
+        if is_exempt {
+            handler(ctx, call)
+        } else {
+            interceptor.intercept(ctx, call, handler)
+        }
+    })
 }
 
 fn enter_broker(
-    apis: &'static [Api],
     handles: &BrokerHandles,
     session: &Arc<Session>,
     frame: Bytes,
@@ -86,7 +76,6 @@ fn enter_broker(
     let select = |api: &'static Api| Some((api, api.handlers.broker?));
     let WorkerServices { broker, node } = handles.services();
     let ((api, handler), common, call, demand) = match accept_request(
-        apis,
         (node.clone(), handles.metadata()),
         session,
         &RequestOrigin::Connection,
@@ -108,16 +97,12 @@ fn enter_broker(
 }
 
 /// Executes a request with the session and the metadata of `outer`, which is none of a listener.
-pub(crate) fn call_broker_without_connection(
-    apis: &'static [Api],
-    outer: RequestContext,
-    frame: Bytes,
-) -> ReplyFuture {
+pub(crate) fn call_broker_without_connection(outer: RequestContext, frame: Bytes) -> ReplyFuture {
     let RequestContext { broker, common } = outer;
     let node = (common.node, common.metadata);
     let origin = RequestOrigin::Connection;
     let select = |api: &Api| api.handlers.broker;
-    match accept_request(apis, node, &common.session, &origin, frame, select) {
+    match accept_request(node, &common.session, &origin, frame, select) {
         Ok((handler, common, call, demand)) => admit(demand, common, move |common| {
             handler(RequestContext { broker, common }, call)
         }),
@@ -128,14 +113,19 @@ pub(crate) fn call_broker_without_connection(
 /// Executes leading Produce or Fetch requests of the simple form, and returns the bytes of their
 /// frames.
 pub(crate) fn call_broker_immediately(
-    apis: &[Api],
     handles: &BrokerHandles,
     session: &Arc<Session>,
     received: Received<'_>,
     replies: Replies<'_>,
 ) -> Option<usize> {
     let context = |key, version, client_id| {
-        immediate_context(find_api(apis, key)?, handles, session, version, client_id)
+        immediate_context(
+            find_api(handles.services().node.apis, key)?,
+            handles,
+            session,
+            version,
+            client_id,
+        )
     };
     if let Some(target) = ProduceTarget::of_first_frame(received.bytes) {
         if enabled!(target: LOGGER, Level::DEBUG) {
@@ -196,7 +186,6 @@ fn immediate_context(
 }
 
 pub(crate) fn call_controller(
-    apis: &[Api],
     controller: &Arc<ControllerServices>,
     session: &Arc<Session>,
     origin: RequestOrigin,
@@ -205,7 +194,7 @@ pub(crate) fn call_controller(
     let select = |api: &Api| api.handlers.controller;
     let metadata = WorkerRef::new(controller.node.metadata.borrow().clone());
     let node = (WorkerRef::new(controller.node.clone()), metadata);
-    match accept_request(apis, node, session, &origin, frame, select) {
+    match accept_request(node, session, &origin, frame, select) {
         Ok((handler, common, call, demand)) => {
             let controller = controller.clone();
             admit(demand, common, move |common| {
@@ -226,13 +215,12 @@ pub(crate) fn call_controller(
 type Accepted<H> = (H, NodeContext, ReceivedRequest, Option<Demand>);
 
 /// Reads the header of a request, checks its body and selects its handler; an error is the final reply.
-fn accept_request<'a, H>(
-    apis: &'a [Api],
+fn accept_request<H>(
     (node, metadata): (WorkerRef<Arc<NodeServices>>, WorkerRef<PublishedImage>),
     session: &Arc<Session>,
     origin: &RequestOrigin,
     mut frame: Bytes,
-    select: impl FnOnce(&'a Api) -> Option<H>,
+    select: impl FnOnce(&'static Api) -> Option<H>,
 ) -> Result<Accepted<H>, Result<EncodedReply, CloseConnection>> {
     let close = |cause, client_id| {
         let close = CloseConnection { cause, client_id };
@@ -247,7 +235,7 @@ fn accept_request<'a, H>(
     let version = prefix.api_version;
     let correlation_id = prefix.correlation_id;
     let served = |api| Some((api, select(api)?));
-    let Some((api, handler)) = find_api(apis, prefix.api_key).and_then(served) else {
+    let Some((api, handler)) = find_api(node.apis, prefix.api_key).and_then(served) else {
         let client_id = header::strip_request_header(&mut frame, false).unwrap_or_default();
         let key = prefix.api_key;
         let cause = format!("the API key {key} is not supported on this listener");

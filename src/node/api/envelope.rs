@@ -10,9 +10,9 @@ use kafka_protocol::messages::{DefaultPrincipalData, EnvelopeRequest, EnvelopeRe
 use kafka_protocol::protocol::Decodable;
 
 use super::controller::{ControllerContext, RequestOrigin};
-use super::definition::{Api, find_api};
+use super::definition::find_api;
 use super::dispatch::call_controller;
-use super::serve::response_bytes;
+use super::serve::{Reply, response_bytes};
 use barnabas_base::logging::warn;
 use barnabas_protocol::error::{ErrorCode, Refusal};
 use barnabas_protocol::header::RequestPrefix;
@@ -23,12 +23,11 @@ use barnabas_security::session::Session;
 
 const LOGGER: &str = "barnabas::api::envelope";
 
-/// Executes the request in an Envelope with its handler in `apis`.
+/// Executes the request in an Envelope with the handler of its API.
 pub(crate) async fn open(
-    apis: &[Api],
-    ctx: &ControllerContext,
-    envelope: &EnvelopeRequest,
-) -> Result<EnvelopeResponse, Refusal> {
+    ctx: ControllerContext,
+    envelope: Arc<EnvelopeRequest>,
+) -> Result<Reply<EnvelopeResponse>, Refusal> {
     ctx.authorize_node()?;
     let principal = envelope
         .request_principal
@@ -37,7 +36,7 @@ pub(crate) async fn open(
     let principal = principal.ok_or(ErrorCode::PrincipalDeserializationFailure)?;
     let host = decode_host(&envelope.client_host_address).ok_or(ErrorCode::InvalidRequest)?;
     let prefix = RequestPrefix::parse(&envelope.request_data);
-    let api = prefix.and_then(|prefix| find_api(apis, prefix.api_key));
+    let api = prefix.and_then(|prefix| find_api(ctx.node.apis, prefix.api_key));
     if !api
         .ok_or(ErrorCode::UnsupportedVersion)?
         .handlers
@@ -58,7 +57,6 @@ pub(crate) async fn open(
         was_inactive: was_inactive.clone(),
     };
     let reply = call_controller(
-        apis,
         &ctx.controller,
         &session,
         origin,
@@ -77,7 +75,8 @@ pub(crate) async fn open(
         .with_unknown_tagged_field(
             tags::COMMITTED_END_OFFSET,
             Bytes::copy_from_slice(&committed),
-        ))
+        )
+        .into())
 }
 
 fn decode_principal(mut bytes: Bytes) -> Option<Principal> {

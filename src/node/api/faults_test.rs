@@ -10,12 +10,13 @@ use kafka_protocol::protocol::Request;
 use super::access_cases_test::{cases, id_of_t, text};
 use super::access_test::TestBroker;
 use super::faults::RequestControls;
+use super::faults::client_api;
 use super::faults::journal::{Entry, Outcome};
 use super::faults::rule::{Effects, Rule};
 use super::faults::selection::Match;
 use super::new_request_controls;
-use super::table::tests::small_bytes;
-use super::table::{APIS, client_api, refuses};
+use super::table::all_apis;
+use super::table::tests::{refuses, small_bytes};
 use crate::definition::{Api, find_api};
 use barnabas_protocol::error::ErrorCode::{
     self, NotCoordinator, PolicyViolation, RebootstrapRequired, UnstableOffsetCommit,
@@ -73,7 +74,7 @@ impl Story {
 async fn the_request_of_each_api_gets_the_error_or_is_exempt() {
     let story = Story::new().await;
     for case in cases() {
-        let api = find_api(APIS, case.key).unwrap();
+        let api = find_api(all_apis(), case.key).unwrap();
         story.fail("{}", PolicyViolation);
         let frame = story.broker.call((case.frame)()).await.unwrap();
         let response = (case.format_response)(frame, api.max);
@@ -104,7 +105,7 @@ async fn random_requests_of_every_version_get_the_error_if_they_count_as_hits() 
     let mut hit_versions = 0;
     // A fetch without partitions is not hit, and would wait.
     let is_tested = |api: &&Api| client_api(api.key).is_some() && api.name() != "Fetch";
-    for api in APIS.iter().filter(is_tested) {
+    for api in all_apis().iter().filter(is_tested) {
         for version in api.min..=api.max {
             for body in bodies.iter().filter(|body| refuses(api.key, body, version)) {
                 story.fail("{}", PolicyViolation);

@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use super::faults::selection::ApiCatalog;
-use super::faults::{self, BrokerControls, RequestControls};
-use super::table::{APIS, client_api};
+use super::faults::{self, BrokerControls, RequestControls, client_api};
+use super::table::all_apis;
 use crate::context::RequestContext;
 use crate::definition::{Handler, Interceptor};
 use crate::serve::{ReceivedRequest, ReplyFuture};
@@ -12,7 +12,7 @@ use barnabas_net::registry::Connections;
 
 /// Creates the rules and the journal for the nodes of one process.
 pub fn new_request_controls() -> Arc<RequestControls> {
-    let apis = APIS.iter();
+    let apis = all_apis().iter();
     let apis = apis.map(|api| (api.name(), client_api(api.key).map(|it| it.parts)));
     Arc::new(RequestControls::new(ApiCatalog::new(apis)))
 }

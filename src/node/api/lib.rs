@@ -6,7 +6,9 @@
 //! - `admission`: lets a large request wait for its memory.
 //! - `storing`: refuses what the heaviest clients would store on a node that is short of memory.
 //! - `table`: all APIs with their versions, listeners and handlers.
-//! - `definition`: one row of that table.
+//! - `relay_table`: the APIs that carry a request of another API.
+//! - `declaration`: the macro with which each subject declares its rows.
+//! - `definition`: one row of a table.
 //! - `faults`: injected faults and the journal of requests, only under `barnabas dev`.
 //! - `interceptor`: passes the requests of clients to these.
 //!
@@ -54,6 +56,7 @@ pub mod context;
 pub mod controller;
 mod coordinators;
 mod data;
+mod declaration;
 pub mod definition;
 mod dispatch;
 mod envelope;
@@ -65,6 +68,7 @@ mod listing;
 mod local_client;
 mod private;
 mod refusals;
+mod relay_table;
 mod response_errors;
 mod route;
 mod serve;
@@ -89,4 +93,4 @@ mod faults_test;
 pub use self::interceptor::{new_interceptor, new_request_controls};
 pub use self::local_client::LocalClient;
 pub use self::service::{ApiDispatcher, LocalDispatcher};
-pub use self::table::APIS;
+pub use self::table::all_apis;

@@ -185,6 +185,7 @@ error_paths! {
     DeleteGroupsResponse: results[group_id].error_code;
     DeleteRecordsResponse: topics[name].partitions.error_code;
     DeleteShareGroupOffsetsResponse: error_code, responses[topic_name].error_code;
+    DeleteShareGroupStateResponse: results.partitions.error_code;
     DeleteTopicsResponse: responses[name topic_id].error_code[error_message];
     DescribeAclsResponse: error_code;
     DescribeClientQuotasResponse: error_code;
@@ -210,6 +211,7 @@ error_paths! {
     HeartbeatResponse: error_code;
     IncrementalAlterConfigsResponse: responses[resource_name].error_code;
     InitProducerIdResponse: error_code;
+    InitializeShareGroupStateResponse: results.partitions.error_code;
     JoinGroupResponse: error_code;
     LeaveGroupResponse: error_code, members.error_code;
     ListConfigResourcesResponse: error_code;
@@ -230,6 +232,8 @@ error_paths! {
     PrivateResponse: error_code;
     ProduceResponse: responses[name topic_id].partition_responses.error_code[error_message];
     PushTelemetryResponse: error_code;
+    ReadShareGroupStateResponse: results.partitions.error_code;
+    ReadShareGroupStateSummaryResponse: results.partitions.error_code;
     RemoveRaftVoterResponse: error_code;
     RenewDelegationTokenResponse: error_code;
     SaslAuthenticateResponse: error_code;
@@ -249,6 +253,7 @@ error_paths! {
     UnregisterBrokerResponse: error_code;
     UnregisterControllerResponse: error_code;
     UpdateFeaturesResponse: error_code, results.error_code;
+    WriteShareGroupStateResponse: results.partitions.error_code;
     WriteTxnMarkersResponse: markers.topics.partitions.error_code;
 }
 

@@ -16,15 +16,15 @@ use barnabas_security::session::{ListenerKind, Session};
 const FOLLOWER_MARK: &str = "-fetcher-";
 
 pub(super) fn find_route(
-    apis: &[Api],
-    (node, broker): (&NodeServices, Option<&BrokerServices>),
+    node: &NodeServices,
+    broker: Option<&BrokerServices>,
     session: &Arc<Session>,
     received: &[u8],
 ) -> Route {
     let start = RequestStart::read(received);
     if start
         .as_ref()
-        .is_some_and(|it| is_between_nodes(apis, session.kind, it))
+        .is_some_and(|it| is_between_nodes(node.apis, session.kind, it))
         && node.may_act_as_node(session)
     {
         return Route::OfNode;

@@ -9,11 +9,11 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
-use kafka_protocol::protocol::{Decodable, StrBytes};
+use kafka_protocol::protocol::{Decodable, Request, StrBytes};
 
 use super::activity::RequestWatcher;
 use super::boxed_response::BoxedResponse;
-use super::context::NodeContext;
+use super::context::{NodeContext, RequestContext};
 use super::response_errors::{ResponseError, ResponseErrors};
 use super::stats::RequestMeter;
 use super::summary::RequestSummary;
@@ -24,9 +24,14 @@ use barnabas_os::clock;
 use barnabas_protocol::chunk::{Chunk, Chunks};
 use barnabas_protocol::error::Refusal;
 use barnabas_protocol::frame::SIZE_LEN;
+use barnabas_protocol::header::RequestPrefix;
+use barnabas_protocol::request;
 use barnabas_protocol::response::{EncodeResponse, ResponseTooLarge};
 
 const LOGGER: &str = "barnabas::api::serve";
+
+/// The log target of the message for each request.
+pub(crate) const REQUEST_LOG_TARGET: &str = "barnabas::api::requests";
 
 /// The execution of a request.
 pub(crate) type ReplyFuture = BoxFuture<'static, Result<EncodedReply, CloseConnection>>;
@@ -51,7 +56,11 @@ impl<T> From<T> for Reply<T> {
 }
 
 /// A request for which an error response can be created.
-pub(crate) trait Refuse {
+///
+/// `Subject` is an empty type that is declared beside the table with the request's API. Without it,
+/// Rust's orphan rule would keep other crates from implementing this trait for the types of
+/// kafka-protocol, and a refusal could not stand beside its handler.
+pub(crate) trait Refuse<Subject> {
     type Response;
 
     /// Creates the response to a request that failed as a whole.
@@ -73,6 +82,21 @@ pub(crate) trait Refuse {
         None
     }
 }
+
+/// The steps of a request to a broker, for injected faults, which change the request and its response
+/// between them. The table of the subject implements this, so that no step is compiled twice.
+pub(crate) trait BrokerRequest<Subject>: Refuse<Subject> + Sized {
+    /// Returns `None` for a malformed body.
+    fn decode_body(body: &Bytes, version: i16) -> Option<Self>;
+
+    /// Calls the handler.
+    fn handle(context: RequestContext, request: Arc<Self>) -> Handling<Self::Response>;
+
+    fn boxed(response: Self::Response) -> BoxedResponse;
+}
+
+/// The execution of a handler.
+pub(crate) type Handling<T> = BoxFuture<'static, Result<Reply<T>, Refusal>>;
 
 /// A request whose header was decoded; the body is checked, but not decoded yet.
 #[derive(Clone)]
@@ -97,14 +121,14 @@ pub struct RequestFacts {
 
 /// Decodes a request, calls its handler and encodes the response. The handler takes the context of
 /// its role, or the part that both roles have.
-pub(crate) async fn handle_request<C, D, R, T, H, F>(
+pub(crate) async fn handle_request<S, C, D, R, T, H, F>(
     context: C,
     mut call: ReceivedRequest,
     handler: H,
 ) -> Result<EncodedReply, CloseConnection>
 where
     C: Deref<Target = NodeContext> + Into<D>,
-    R: Decodable + Refuse<Response = T>,
+    R: Decodable + Refuse<S, Response = T>,
     T: EncodeResponse + ThrottledResponse + ResponseErrors,
     H: FnOnce(D, Arc<R>) -> F,
     F: Future<Output = Result<Reply<T>, Refusal>>,
@@ -132,7 +156,7 @@ where
     execution.finish(reply)
 }
 
-fn refuse<R: Refuse>(request: &R, version: i16, refusal: &Refusal) -> Reply<R::Response> {
+fn refuse<S, R: Refuse<S>>(request: &R, version: i16, refusal: &Refusal) -> Reply<R::Response> {
     if request.expects_response() {
         return Reply::Now(request.refuse(version, refusal));
     }
@@ -140,6 +164,35 @@ fn refuse<R: Refuse>(request: &R, version: i16, refusal: &Refusal) -> Reply<R::R
     Reply::CloseConnection(format!(
         "a {api} request without a response failed: {refusal}"
     ))
+}
+
+/// Why a request got no encoded refusal.
+#[derive(Debug)]
+pub enum NoRefusal {
+    MalformedRequest,
+    NoResponseExpected,
+    /// This is a bug in the broker.
+    Unencodable(anyhow::Error),
+}
+
+/// Encodes the refusal of a request, such as one that has arrived in the middle of a login.
+pub(crate) fn encode_refusal<S, R>(
+    prefix: RequestPrefix,
+    body: &Bytes,
+    refusal: &Refusal,
+) -> Result<Chunks, NoRefusal>
+where
+    R: Request + Refuse<S, Response: EncodeResponse>,
+{
+    let version = prefix.api_version;
+    let request = request::decode::<R>(body, version).map_err(|_| NoRefusal::MalformedRequest)?;
+    if !request.expects_response() {
+        return Err(NoRefusal::NoResponseExpected);
+    }
+    request
+        .refuse(version, refusal)
+        .encode_frame(prefix.correlation_id, version, u32::MAX)
+        .map_err(NoRefusal::Unencodable)
 }
 
 /// A request from its header to its end.

@@ -8,7 +8,7 @@ use futures_util::future::BoxFuture;
 
 use super::context::{BrokerServices, NodeServices};
 use super::controller::{ControllerServices, RequestOrigin};
-use super::definition::{Api, Interceptor, find_api};
+use super::definition::{Interceptor, find_api};
 use super::dispatch::{
     call_broker, call_broker_immediately, call_controlled_broker, call_controller,
 };
@@ -29,7 +29,6 @@ use barnabas_security::session::{ListenerKind, Session};
 
 /// Passes each request to the handler of its API in one role of the node.
 pub struct ApiDispatcher {
-    apis: &'static [Api],
     role: Role,
 }
 
@@ -42,7 +41,6 @@ enum Role {
 
 impl ApiDispatcher {
     pub fn for_broker(
-        apis: &'static [Api],
         broker: &Arc<BrokerServices>,
         interceptor: Option<Box<dyn Interceptor>>,
     ) -> Self {
@@ -51,12 +49,12 @@ impl ApiDispatcher {
             Some(interceptor) => Role::ControlledBroker(handles, interceptor.into()),
             None => Role::Broker(handles),
         };
-        Self { apis, role }
+        Self { role }
     }
 
-    pub fn for_controller(apis: &'static [Api], controller: Arc<ControllerServices>) -> Self {
+    pub fn for_controller(controller: Arc<ControllerServices>) -> Self {
         let role = Role::Controller(controller);
-        Self { apis, role }
+        Self { role }
     }
 
     /// The memory of the requests of this role.
@@ -113,22 +111,18 @@ impl Service for ApiDispatcher {
             Role::Broker(it) | Role::ControlledBroker(it, _) => Some(&**it.services().broker),
             Role::Controller(_) => None,
         };
-        find_route(self.apis, (self.node(), broker), session, received)
+        find_route(self.node(), broker, session, received)
     }
 
     fn call(&self, session: &Arc<Session>, frame: Bytes) -> ReplyFuture {
         match &self.role {
-            Role::Broker(broker) => call_broker(self.apis, broker, session, frame),
+            Role::Broker(broker) => call_broker(broker, session, frame),
             Role::ControlledBroker(broker, interceptor) => {
-                call_controlled_broker(self.apis, broker, interceptor.clone(), session, frame)
+                call_controlled_broker(broker, interceptor.clone(), session, frame)
             }
-            Role::Controller(controller) => call_controller(
-                self.apis,
-                controller,
-                session,
-                RequestOrigin::Connection,
-                frame,
-            ),
+            Role::Controller(controller) => {
+                call_controller(controller, session, RequestOrigin::Connection, frame)
+            }
         }
     }
 
@@ -139,9 +133,7 @@ impl Service for ApiDispatcher {
         replies: Replies<'_>,
     ) -> Option<usize> {
         match &self.role {
-            Role::Broker(broker) => {
-                call_broker_immediately(self.apis, broker, session, received, replies)
-            }
+            Role::Broker(broker) => call_broker_immediately(broker, session, received, replies),
             // Requests that are executed in the read buffer would bypass rules and journal.
             Role::ControlledBroker(..) | Role::Controller(_) => None,
         }
@@ -149,22 +141,21 @@ impl Service for ApiDispatcher {
 
     fn refuse(&self, mut frame: Bytes, refusal: &Refusal) -> Option<Chunks> {
         let prefix = RequestPrefix::parse(&frame)?;
-        let api = find_api(self.apis, prefix.api_key);
+        let api = find_api(self.node().apis, prefix.api_key);
         let api = api.filter(|api| (api.min..=api.max).contains(&prefix.api_version))?;
         header::strip_request_header(&mut frame, (api.is_flexible)(prefix.api_version)).ok()?;
-        (api.refuse)(prefix, &frame, refusal)
+        (api.refuse)(prefix, &frame, refusal).ok()
     }
 }
 
 /// Passes the requests of this node to the handlers of its own controller.
 pub struct LocalDispatcher {
-    apis: &'static [Api],
     controller: Arc<ControllerServices>,
     session: Arc<Session>,
 }
 
 impl LocalDispatcher {
-    pub fn new(apis: &'static [Api], controller: Arc<ControllerServices>, listener: &str) -> Self {
+    pub fn new(controller: Arc<ControllerServices>, listener: &str) -> Self {
         let kind = ListenerKind::Controller;
         let session = Arc::new(Session::without_connection(
             listener,
@@ -172,7 +163,6 @@ impl LocalDispatcher {
             Principal::ANONYMOUS,
         ));
         Self {
-            apis,
             controller,
             session,
         }
@@ -182,7 +172,6 @@ impl LocalDispatcher {
 impl LocalController for LocalDispatcher {
     fn execute(&self, request: Bytes) -> BoxFuture<'static, Result<Bytes, String>> {
         let reply = call_controller(
-            self.apis,
             &self.controller,
             &self.session,
             RequestOrigin::ThisNode,

@@ -12,23 +12,25 @@ use kafka_protocol::messages::{
     BrokerRegistrationResponse, ConsumerGroupDescribeResponse, ConsumerGroupHeartbeatResponse,
     ControllerRegistrationResponse, CreateAclsResponse, CreateDelegationTokenResponse,
     CreatePartitionsResponse, CreateTopicsResponse, DeleteAclsResponse, DeleteGroupsResponse,
-    DeleteRecordsResponse, DeleteShareGroupOffsetsResponse, DeleteTopicsResponse,
-    DescribeAclsResponse, DescribeClientQuotasResponse, DescribeClusterResponse,
-    DescribeConfigsResponse, DescribeDelegationTokenResponse, DescribeGroupsResponse,
-    DescribeLogDirsResponse, DescribeProducersResponse, DescribeQuorumResponse,
-    DescribeShareGroupOffsetsResponse, DescribeTopicPartitionsResponse,
+    DeleteRecordsResponse, DeleteShareGroupOffsetsResponse, DeleteShareGroupStateResponse,
+    DeleteTopicsResponse, DescribeAclsResponse, DescribeClientQuotasResponse,
+    DescribeClusterResponse, DescribeConfigsResponse, DescribeDelegationTokenResponse,
+    DescribeGroupsResponse, DescribeLogDirsResponse, DescribeProducersResponse,
+    DescribeQuorumResponse, DescribeShareGroupOffsetsResponse, DescribeTopicPartitionsResponse,
     DescribeTransactionsResponse, DescribeUserScramCredentialsResponse, ElectLeadersResponse,
     EndTxnResponse, EnvelopeResponse, ExpireDelegationTokenResponse, FetchResponse,
     FetchSnapshotResponse, FindCoordinatorResponse, GetTelemetrySubscriptionsResponse,
-    HeartbeatResponse, IncrementalAlterConfigsResponse, InitProducerIdResponse, JoinGroupResponse,
-    LeaveGroupResponse, ListConfigResourcesResponse, ListGroupsResponse, ListOffsetsResponse,
+    HeartbeatResponse, IncrementalAlterConfigsResponse, InitProducerIdResponse,
+    InitializeShareGroupStateResponse, JoinGroupResponse, LeaveGroupResponse,
+    ListConfigResourcesResponse, ListGroupsResponse, ListOffsetsResponse,
     ListPartitionReassignmentsResponse, ListTransactionsResponse, MetadataResponse,
     OffsetCommitResponse, OffsetDeleteResponse, OffsetFetchResponse, OffsetForLeaderEpochResponse,
-    PushTelemetryResponse, RemoveRaftVoterResponse, RenewDelegationTokenResponse,
-    SaslAuthenticateResponse, SaslHandshakeResponse, ShareGroupDescribeResponse,
-    ShareGroupHeartbeatResponse, StreamsGroupTopologyDescriptionUpdateResponse, SyncGroupResponse,
-    TxnOffsetCommitResponse, UnregisterBrokerResponse, UnregisterControllerResponse,
-    UpdateFeaturesResponse, WriteTxnMarkersResponse,
+    PushTelemetryResponse, ReadShareGroupStateResponse, ReadShareGroupStateSummaryResponse,
+    RemoveRaftVoterResponse, RenewDelegationTokenResponse, SaslAuthenticateResponse,
+    SaslHandshakeResponse, ShareGroupDescribeResponse, ShareGroupHeartbeatResponse,
+    StreamsGroupTopologyDescriptionUpdateResponse, SyncGroupResponse, TxnOffsetCommitResponse,
+    UnregisterBrokerResponse, UnregisterControllerResponse, UpdateFeaturesResponse,
+    WriteShareGroupStateResponse, WriteTxnMarkersResponse,
 };
 use kafka_protocol::messages::{AlterClientQuotasResponse, ProduceRequest};
 use kafka_protocol::protocol::Request;
@@ -110,6 +112,8 @@ with_throttle_time! {
 without_throttle_time! {
     DescribeQuorumResponse SaslAuthenticateResponse SaslHandshakeResponse
     EnvelopeResponse PrivateResponse WriteTxnMarkersResponse
+    InitializeShareGroupStateResponse ReadShareGroupStateResponse WriteShareGroupStateResponse
+    DeleteShareGroupStateResponse ReadShareGroupStateSummaryResponse
 }
 
 impl ThrottledResponse for ProduceResponseFrame {

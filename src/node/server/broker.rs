@@ -19,7 +19,7 @@ use super::{
     security_hints, settings, tiered, unsupported,
 };
 use barnabas_api::context::BrokerServices;
-use barnabas_api::{APIS, new_interceptor};
+use barnabas_api::new_interceptor;
 use barnabas_api::{ApiDispatcher, activity};
 use barnabas_base::logging::error;
 use barnabas_client::ControllerRoute;
@@ -269,7 +269,7 @@ fn serve_clients(
     }
     let controls = node.dev.as_ref().map(|dev| dev.requests.clone());
     let interceptor = controls.map(|it| new_interceptor(it, listeners.connections.clone()));
-    let dispatcher = ApiDispatcher::for_broker(APIS, &services, interceptor);
+    let dispatcher = ApiDispatcher::for_broker(&services, interceptor);
     let running = RunningListeners::start(listeners, dispatcher, node, tasks);
     node.view.broker.set(services);
     running

@@ -5,7 +5,6 @@ use std::sync::Arc;
 use super::fault::Fault;
 use super::parts::NodeParts;
 use super::settings;
-use barnabas_api::APIS;
 use barnabas_base::logging::{info, warn};
 use barnabas_client::ControllerRoute;
 use barnabas_config::BrokerConfig;
@@ -37,7 +36,6 @@ pub(super) fn create(
     };
     let listener = &config.endpoints.inter_broker;
     Ok(Some(Console::new(ConsoleLinks {
-        apis: APIS,
         node: services,
         role,
         brokers: settings::connector(&node.options, &node.tls, &node.sasl, listener),

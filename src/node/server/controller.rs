@@ -9,7 +9,6 @@ use super::listeners::BoundListeners;
 use super::parts::NodeParts;
 use super::running_listeners::RunningListeners;
 use super::{authorization, exit_watch, settings};
-use barnabas_api::APIS;
 use barnabas_api::controller::{ActiveController, ControllerServices};
 use barnabas_api::{ApiDispatcher, LocalDispatcher};
 use barnabas_base::NodeId;
@@ -65,7 +64,7 @@ pub(super) async fn start(
         applied: node.applied.subscribe(),
         route,
     });
-    let dispatcher = ApiDispatcher::for_controller(APIS, services.clone());
+    let dispatcher = ApiDispatcher::for_controller(services.clone());
     RunningListeners::start(listeners.listen()?, dispatcher, node, listener_tasks);
     if config.controller_quorum_auto_join_enable && !node.quorum.is_only_voter() {
         let quorum = node.quorum.clone();
@@ -74,7 +73,7 @@ pub(super) async fn start(
     }
     node.view.controller.set(services.clone());
     let listener = settings::controller_listener(config);
-    Ok(Arc::new(LocalDispatcher::new(APIS, services, listener)))
+    Ok(Arc::new(LocalDispatcher::new(services, listener)))
 }
 
 fn record_moved_voters(node: &NodeParts, active: ActiveController) {

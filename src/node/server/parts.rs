@@ -103,6 +103,7 @@ impl NodeParts {
         listener_tasks: &Tasks,
     ) -> Arc<NodeServices> {
         Arc::new(NodeServices {
+            apis: barnabas_api::all_apis(),
             console_sessions: Default::default(),
             node_id: self.id,
             cluster_id: self.cluster_id.clone(),

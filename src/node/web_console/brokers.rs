@@ -12,7 +12,6 @@ use futures_util::future::BoxFuture;
 
 use barnabas_api::console::{self, Task};
 use barnabas_api::context::{BrokerServices, NodeServices};
-use barnabas_api::definition::Api;
 use barnabas_base::NodeId;
 use barnabas_client::{ClientError, ClusterOptions, ControllerChannel, Relay, Security};
 use barnabas_coordinator::leaders::LeaderConnections;
@@ -33,7 +32,6 @@ pub enum Role {
 }
 
 pub(crate) struct Brokers {
-    pub(crate) apis: &'static [Api],
     /// A stopped node must release its directories, even if a request of the page is still open.
     pub(crate) node: Weak<NodeServices>,
     pub(crate) role: Role,
@@ -61,7 +59,7 @@ impl Brokers {
             && node == self.node()?.node_id
         {
             let own = own.upgrade().ok_or_else(stopped)?;
-            return console::execute(self.apis, own, caller, task).await;
+            return console::execute(own, caller, task).await;
         }
         let message = console::encode(node, caller, &task);
         let response = self.others.try_call(node, &message).await;
@@ -105,7 +103,7 @@ impl Brokers {
         request: Bytes,
     ) -> Result<Bytes, Refusal> {
         if let Role::Controller(channel) = &self.role
-            && console::changes_metadata(self.apis, &request)
+            && console::changes_metadata(&request)
         {
             return console::forward(self.node()?, channel, caller, request).await;
         }

@@ -14,7 +14,6 @@ use crate::controller::{self, Progress};
 use crate::failure::Failure;
 use crate::worker::Worker;
 use barnabas_api::context::NodeServices;
-use barnabas_api::definition::Api;
 use barnabas_client::{ConnectionPool, NodeConnector};
 use barnabas_coordinator::leaders::LeaderConnections;
 use barnabas_http::Logins;
@@ -31,7 +30,6 @@ const BROKERS_BEHIND: &str = "No broker that responds has the newest metadata, s
 
 /// The parts of a node that its console uses.
 pub struct ConsoleLinks<'a> {
-    pub apis: &'static [Api],
     pub node: &'a Arc<NodeServices>,
     pub role: Role,
     pub brokers: NodeConnector,
@@ -57,7 +55,6 @@ impl Console {
         };
         let shared = Arc::new(Shared {
             brokers: Arc::new(Brokers {
-                apis: links.apis,
                 node: Arc::downgrade(node),
                 role: links.role,
                 first: node.node_id.0.into(),

@@ -16,6 +16,7 @@ use kafka_protocol::messages::{
 use super::configs::authorize_options;
 use super::listener_checks::{check_listeners, refuse_at_controller};
 use super::loggers;
+use crate::admin::table::AdminApis;
 use crate::context::{NodeContext, RequestContext};
 use crate::controller::{ControllerContext, RequestOrigin};
 use crate::serve::{Refuse, Reply};
@@ -118,7 +119,7 @@ macro_rules! handlers {
             Ok($create(&request, outcomes).into())
         }
 
-        impl Refuse for $request {
+        impl Refuse<AdminApis> for $request {
             type Response = $response;
 
             fn refuse(&self, _version: i16, refusal: &Refusal) -> $response {

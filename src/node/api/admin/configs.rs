@@ -18,6 +18,7 @@ use kafka_protocol::messages::{
 use kafka_protocol::protocol::{Encodable, StrBytes};
 
 use super::loggers;
+use crate::admin::table::AdminApis;
 use crate::context::NodeContext;
 use crate::listing::Listing;
 use crate::serve::{Refuse, Reply};
@@ -35,7 +36,7 @@ const ENTRY_BYTES: usize = 1024;
 /// The usual size of the description of a topic. Even a short one takes the time of this.
 const RESOURCE_BYTES: usize = 2 << 10;
 
-impl Refuse for DescribeConfigsRequest {
+impl Refuse<AdminApis> for DescribeConfigsRequest {
     type Response = DescribeConfigsResponse;
 
     fn refuse(&self, _version: i16, refusal: &Refusal) -> DescribeConfigsResponse {

@@ -10,6 +10,7 @@ use kafka_protocol::messages::elect_leaders_request::TopicPartitions;
 use kafka_protocol::messages::elect_leaders_response::{PartitionResult, ReplicaElectionResult};
 use kafka_protocol::messages::{ElectLeadersRequest, ElectLeadersResponse};
 
+use crate::admin::table::AdminApis;
 use crate::controller::{ControllerContext, check_timeout};
 use crate::serve::{Refuse, Reply};
 use crate::text::{error_message, invalid_request, specific_error_message, topic_name};
@@ -20,7 +21,7 @@ use barnabas_security::acl::Operation;
 
 const RETRY_DELAY: Duration = Duration::from_millis(100);
 
-impl Refuse for ElectLeadersRequest {
+impl Refuse<AdminApis> for ElectLeadersRequest {
     type Response = ElectLeadersResponse;
 
     fn refuse(&self, version: i16, refusal: &Refusal) -> ElectLeadersResponse {

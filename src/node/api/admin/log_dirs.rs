@@ -18,6 +18,7 @@ use kafka_protocol::messages::{
     DescribeLogDirsResponse,
 };
 
+use crate::admin::table::AdminApis;
 use crate::context::RequestContext;
 use crate::errors::dir_move_error;
 use crate::serve::{Refuse, Reply};
@@ -30,7 +31,7 @@ use barnabas_protocol::error::{ErrorCode, Refusal};
 use barnabas_security::acl::{Operation, Resource};
 use barnabas_security::audit::Change;
 
-impl Refuse for DescribeLogDirsRequest {
+impl Refuse<AdminApis> for DescribeLogDirsRequest {
     type Response = DescribeLogDirsResponse;
 
     fn refuse(&self, version: i16, refusal: &Refusal) -> DescribeLogDirsResponse {
@@ -161,7 +162,7 @@ fn offline_dir_result(path: &Path) -> DescribeLogDirsResult {
         .with_log_dir(path.display().to_string().into())
 }
 
-impl Refuse for AlterReplicaLogDirsRequest {
+impl Refuse<AdminApis> for AlterReplicaLogDirsRequest {
     type Response = AlterReplicaLogDirsResponse;
 
     fn refuse(&self, _version: i16, refusal: &Refusal) -> AlterReplicaLogDirsResponse {

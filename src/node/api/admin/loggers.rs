@@ -12,6 +12,7 @@ use std::sync::LazyLock;
 use parking_lot::Mutex;
 
 use crate::context::NodeContext;
+use crate::serve::REQUEST_LOG_TARGET;
 use crate::text::invalid_request;
 use barnabas_config::describe::{ConfigEntry, ConfigSource};
 use barnabas_config::value::ConfigType;
@@ -73,9 +74,6 @@ const MODULES_BY_LOGGER: &[(&str, &str)] = &[
     ),
     ("state.change.logger", "barnabas::replica"),
 ];
-
-/// The log target of the message for each request.
-pub(crate) const REQUEST_LOG_TARGET: &str = "barnabas::api::requests";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct NamedLevel {

@@ -1,5 +1,6 @@
 //! The handlers with which operators manage topics, partitions and options.
 //!
+//! - `table`: these APIs with their versions, listeners and handlers.
 //! - `topics`: creates and deletes topics, and adds partitions.
 //! - `records`: deletes the oldest records of partitions.
 //! - `configs`: describes options.
@@ -21,5 +22,6 @@ pub(crate) mod loggers;
 pub(crate) mod reassignments;
 pub(crate) mod records;
 pub(crate) mod security;
+pub(crate) mod table;
 pub(crate) mod telemetry;
 pub(crate) mod topics;

@@ -17,6 +17,7 @@ use kafka_protocol::messages::{
     ListPartitionReassignmentsRequest, ListPartitionReassignmentsResponse,
 };
 
+use crate::admin::table::AdminApis;
 use crate::controller::{ControllerContext, check_timeout};
 use crate::serve::{Refuse, Reply};
 use crate::text::{specific_error_message, topic_name};
@@ -26,7 +27,7 @@ use barnabas_metadata::image::topics::{Partition, Topic};
 use barnabas_protocol::error::Refusal;
 use barnabas_security::acl::Operation;
 
-impl Refuse for ListPartitionReassignmentsRequest {
+impl Refuse<AdminApis> for ListPartitionReassignmentsRequest {
     type Response = ListPartitionReassignmentsResponse;
 
     /// Returns the requested partitions without replicas, as Kafka does.
@@ -100,7 +101,7 @@ fn broker_ids(nodes: &[NodeId]) -> Vec<BrokerId> {
     nodes.iter().map(|node| BrokerId(node.0)).collect()
 }
 
-impl Refuse for AlterPartitionReassignmentsRequest {
+impl Refuse<AdminApis> for AlterPartitionReassignmentsRequest {
     type Response = AlterPartitionReassignmentsResponse;
 
     fn refuse(&self, _version: i16, refusal: &Refusal) -> AlterPartitionReassignmentsResponse {

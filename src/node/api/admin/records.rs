@@ -15,6 +15,7 @@ use kafka_protocol::messages::delete_records_response::{
 use kafka_protocol::messages::{DeleteRecordsRequest, DeleteRecordsResponse};
 
 use super::configs::own_options;
+use crate::admin::table::AdminApis;
 use crate::context::RequestContext;
 use crate::errors::partition_error;
 use crate::serve::{Refuse, Reply};
@@ -28,7 +29,7 @@ use barnabas_replica::partition::commit;
 use barnabas_security::acl::{self, Operation};
 use barnabas_security::audit::Change;
 
-impl Refuse for DeleteRecordsRequest {
+impl Refuse<AdminApis> for DeleteRecordsRequest {
     type Response = DeleteRecordsResponse;
 
     fn refuse(&self, _version: i16, refusal: &Refusal) -> DeleteRecordsResponse {

@@ -26,6 +26,7 @@ use kafka_protocol::messages::{
 };
 use kafka_protocol::protocol::StrBytes;
 
+use crate::admin::table::AdminApis;
 use crate::context::wait_until_applied;
 use crate::controller::{ControllerContext, RequestOrigin, check_timeout};
 use crate::serve::{Refuse, Reply};
@@ -73,7 +74,7 @@ fn topic_error_message(refusal: &Refusal) -> Option<StrBytes> {
     error_message(refusal).filter(|_| refusal.code != ErrorCode::ThrottlingQuotaExceeded)
 }
 
-impl Refuse for CreateTopicsRequest {
+impl Refuse<AdminApis> for CreateTopicsRequest {
     type Response = CreateTopicsResponse;
 
     fn refuse(&self, _version: i16, refusal: &Refusal) -> CreateTopicsResponse {
@@ -233,7 +234,7 @@ fn refused_topic_result(name: &str, refusal: &Refusal) -> CreatableTopicResult {
         .with_error_message(topic_error_message(refusal))
 }
 
-impl Refuse for DeleteTopicsRequest {
+impl Refuse<AdminApis> for DeleteTopicsRequest {
     type Response = DeleteTopicsResponse;
 
     fn refuse(&self, version: i16, refusal: &Refusal) -> DeleteTopicsResponse {
@@ -381,7 +382,7 @@ fn deletion_result(version: i16, deleted: DeleteTopicResult) -> DeletableTopicRe
     result
 }
 
-impl Refuse for CreatePartitionsRequest {
+impl Refuse<AdminApis> for CreatePartitionsRequest {
     type Response = CreatePartitionsResponse;
 
     fn refuse(&self, _version: i16, refusal: &Refusal) -> CreatePartitionsResponse {

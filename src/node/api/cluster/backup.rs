@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use crate::cluster::table::ClusterApis;
 use crate::context::RequestContext;
 use crate::private;
 use crate::serve::{Refuse, Reply};
@@ -13,7 +14,7 @@ use barnabas_protocol::private_apis::{
 };
 use barnabas_security::acl::{Operation, Resource};
 
-impl Refuse for BackupMessageRequest {
+impl Refuse<ClusterApis> for BackupMessageRequest {
     type Response = PrivateResponse;
 
     fn refuse(&self, _version: i16, refusal: &Refusal) -> PrivateResponse {
@@ -21,7 +22,7 @@ impl Refuse for BackupMessageRequest {
     }
 }
 
-impl Refuse for RestoreRecordsRequest {
+impl Refuse<ClusterApis> for RestoreRecordsRequest {
     type Response = PrivateResponse;
 
     fn refuse(&self, _version: i16, refusal: &Refusal) -> PrivateResponse {

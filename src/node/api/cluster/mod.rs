@@ -1,5 +1,6 @@
 //! The handlers that describe the cluster, and those with which its nodes work together.
 //!
+//! - `table`: these APIs with their versions, listeners and handlers.
 //! - `quorum`: describes the quorum, updates features and unregisters brokers.
 //! - `voters`: adds and removes voters of the quorum.
 //! - `registration`: nodes register with the controller and send heartbeats.
@@ -13,5 +14,6 @@ pub(crate) mod quorum;
 pub(crate) mod registration;
 pub(crate) mod registry;
 pub(crate) mod replica_changes;
+pub(crate) mod table;
 pub(crate) mod versions;
 pub(crate) mod voters;

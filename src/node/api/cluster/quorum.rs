@@ -18,6 +18,7 @@ use kafka_protocol::messages::{
 };
 use kafka_protocol::protocol::StrBytes;
 
+use crate::cluster::table::ClusterApis;
 use crate::context::RequestContext;
 use crate::controller::{ControllerContext, RequestOrigin};
 use crate::serve::{Refuse, Reply};
@@ -29,7 +30,7 @@ use barnabas_protocol::error::{ErrorCode, Refusal};
 use barnabas_quorum::{QuorumDescription, ReplicaProgress};
 use barnabas_security::acl::{Operation, Resource};
 
-impl Refuse for DescribeQuorumRequest {
+impl Refuse<ClusterApis> for DescribeQuorumRequest {
     type Response = DescribeQuorumResponse;
 
     fn refuse(&self, version: i16, refusal: &Refusal) -> DescribeQuorumResponse {

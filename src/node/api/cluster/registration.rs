@@ -12,6 +12,7 @@ use kafka_protocol::messages::{
     ControllerRegistrationResponse, UnregisterControllerRequest, UnregisterControllerResponse,
 };
 
+use crate::cluster::table::ClusterApis;
 use crate::controller::ControllerContext;
 use crate::serve::{Refuse, Reply};
 use crate::text::error_message;
@@ -105,7 +106,7 @@ pub(crate) async fn register_controller(
     Ok(ControllerRegistrationResponse::default().into())
 }
 
-impl Refuse for UnregisterControllerRequest {
+impl Refuse<ClusterApis> for UnregisterControllerRequest {
     type Response = UnregisterControllerResponse;
 
     fn refuse(&self, _version: i16, refusal: &Refusal) -> UnregisterControllerResponse {
@@ -126,7 +127,7 @@ pub(crate) async fn unregister_controller(
     Ok(UnregisterControllerResponse::default().into())
 }
 
-impl Refuse for BrokerHeartbeatRequest {
+impl Refuse<ClusterApis> for BrokerHeartbeatRequest {
     type Response = BrokerHeartbeatResponse;
 
     fn refuse(&self, _version: i16, refusal: &Refusal) -> BrokerHeartbeatResponse {

@@ -2,13 +2,14 @@
 
 use std::sync::Arc;
 
+use crate::cluster::table::ClusterApis;
 use crate::context::RequestContext;
 use crate::private;
 use crate::serve::{Refuse, Reply};
 use barnabas_protocol::error::{ErrorCode, Refusal};
 use barnabas_protocol::private_apis::{PrivateResponse, RegistryMessageRequest};
 
-impl Refuse for RegistryMessageRequest {
+impl Refuse<ClusterApis> for RegistryMessageRequest {
     type Response = PrivateResponse;
 
     fn refuse(&self, _version: i16, refusal: &Refusal) -> PrivateResponse {

@@ -14,9 +14,10 @@ use kafka_protocol::messages::api_versions_response::{
 use kafka_protocol::messages::{ApiVersionsRequest, ApiVersionsResponse};
 use kafka_protocol::protocol::StrBytes;
 
+use crate::cluster::table::ClusterApis;
 use crate::context::NodeContext;
 use crate::definition::Api;
-use crate::serve::Refuse;
+use crate::serve::{Refuse, Reply};
 use crate::state::client_metrics::cut_property;
 use crate::text::to_str_bytes;
 use barnabas_base::NodeId;
@@ -36,7 +37,7 @@ const FIRST_VERSION_WITH_SOFTWARE_NAME: i16 = 3;
 /// The first version that may list supported features whose lowest level is 0.
 const FIRST_VERSION_WITH_LEVEL_ZERO: i16 = 4;
 
-impl Refuse for ApiVersionsRequest {
+impl Refuse<ClusterApis> for ApiVersionsRequest {
     type Response = ApiVersionsResponse;
 
     fn refuse(&self, _version: i16, refusal: &Refusal) -> ApiVersionsResponse {
@@ -45,8 +46,14 @@ impl Refuse for ApiVersionsRequest {
 }
 
 /// Returns the APIs and features that this broker supports.
-pub(crate) fn api_versions(
-    apis: &[Api],
+pub(crate) async fn api_versions(
+    ctx: NodeContext,
+    request: Arc<ApiVersionsRequest>,
+) -> Result<Reply<ApiVersionsResponse>, Refusal> {
+    Ok(response(&ctx, &request)?.into())
+}
+
+fn response(
     ctx: &NodeContext,
     request: &ApiVersionsRequest,
 ) -> Result<ApiVersionsResponse, Refusal> {
@@ -65,7 +72,9 @@ pub(crate) fn api_versions(
         });
     }
     // As with a Kafka that has no receiver for them, clients then send no requests for telemetry.
-    let served = apis
+    let served = ctx
+        .node
+        .apis
         .iter()
         .filter(|api| serves_metrics || !api.is_telemetry());
     let served = served.filter(|api| api.is_listed_on(ctx.session.kind));

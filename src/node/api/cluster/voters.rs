@@ -11,6 +11,7 @@ use kafka_protocol::messages::{
 };
 use kafka_protocol::protocol::StrBytes;
 
+use crate::cluster::table::ClusterApis;
 use crate::context::RequestContext;
 use crate::controller::{ControllerContext, RequestOrigin};
 use crate::serve::{Refuse, Reply};
@@ -29,7 +30,7 @@ const QUOTED_CHARS_MAX: usize = 255;
 /// Kafka's message beside no error.
 const SUCCESS: &str = ErrorCode::None.name();
 
-impl Refuse for AddRaftVoterRequest {
+impl Refuse<ClusterApis> for AddRaftVoterRequest {
     type Response = AddRaftVoterResponse;
 
     fn refuse(&self, _version: i16, refusal: &Refusal) -> AddRaftVoterResponse {

@@ -20,11 +20,13 @@ use super::activity;
 use super::context::{
     BrokerServices, NodeContext, NodeServices, RequestContext, wait_until_applied,
 };
-use super::definition::{Api, find_api};
+use super::definition::find_api;
 use super::dispatch::call_broker_without_connection;
 use super::private;
 use super::serve::{Refuse, Reply, response_chunks};
+use super::table::all_apis;
 use super::text::invalid_request;
+use crate::relay_table::RelayApis;
 use barnabas_client::ControllerChannel;
 use barnabas_net::memory_account::{Purpose, Reservation};
 use barnabas_os::per_worker::WorkerRef;
@@ -72,16 +74,8 @@ const CHANGES: [ApiKey; 6] = [
 /// Without a quorum, a broker may never learn of the last records.
 const CATCH_UP_TIME: Duration = Duration::from_millis(250);
 
-/// The sessions of this node's console, for the consoles of other nodes behind the same address.
-pub trait SessionStore: Send + Sync {
-    /// Returns null unless the session is valid.
-    fn describe<'a>(&'a self, id: &'a str) -> BoxFuture<'a, Value>;
-    fn end(&self, id: &str);
-}
-
 /// Executes a task on this broker.
 pub fn execute(
-    apis: &'static [Api],
     broker: Arc<BrokerServices>,
     caller: &Caller,
     task: Task,
@@ -93,7 +87,7 @@ pub fn execute(
     Box::pin(async move {
         let sessions = || ctx.node.console_sessions.get()?.upgrade();
         let answer = match task {
-            Task::Request(frame) => return execute_request(apis, ctx, frame).await,
+            Task::Request(frame) => return execute_request(ctx, frame).await,
             Task::Clients => activity::clients(&ctx),
             Task::Refusals => activity::refusals(&ctx),
             Task::Rebalances(group) => activity::rebalances(&ctx, &group).await?,
@@ -160,8 +154,8 @@ async fn call_registry(
 }
 
 /// Whether a request is a change that the active controller executes.
-pub fn changes_metadata(apis: &[Api], frame: &Bytes) -> bool {
-    let api = RequestPrefix::parse(frame).and_then(|it| find_api(apis, it.api_key));
+pub fn changes_metadata(frame: &Bytes) -> bool {
+    let api = RequestPrefix::parse(frame).and_then(|it| find_api(all_apis(), it.api_key));
     api.is_some_and(|it| it.handlers.is_forwarded && !READS.contains(&it.key))
 }
 
@@ -230,14 +224,10 @@ fn context(node: Arc<NodeServices>, kind: ListenerKind, caller: &Caller) -> Node
     }
 }
 
-async fn execute_request(
-    apis: &'static [Api],
-    ctx: RequestContext,
-    frame: Bytes,
-) -> Result<Bytes, Refusal> {
+async fn execute_request(ctx: RequestContext, frame: Bytes) -> Result<Bytes, Refusal> {
     let session = ctx.session.clone();
     let node = ctx.node.clone();
-    let reply = call_broker_without_connection(apis, ctx, frame);
+    let reply = call_broker_without_connection(ctx, frame);
     let chunks = response_chunks(reply).await.map_err(invalid_request)?;
     // There is no connection that could pause, so the response waits.
     if session.read_pause.is_set() {
@@ -314,7 +304,7 @@ fn read_frame(chunks: &Chunks, size: usize) -> Option<Vec<u8>> {
     Some(frame)
 }
 
-impl Refuse for ConsoleMessageRequest {
+impl Refuse<RelayApis> for ConsoleMessageRequest {
     type Response = PrivateResponse;
 
     fn refuse(&self, _version: i16, refusal: &Refusal) -> PrivateResponse {
@@ -327,9 +317,8 @@ impl Refuse for ConsoleMessageRequest {
 /// The message can name any principal. Its sender therefore needs Alter on the cluster too: a principal
 /// that can change the ACLs gains no permission by that. The audit log names the sender of each change.
 pub async fn console_message(
-    apis: &'static [Api],
     ctx: RequestContext,
-    request: &ConsoleMessageRequest,
+    request: Arc<ConsoleMessageRequest>,
 ) -> Result<Reply<PrivateResponse>, Refusal> {
     private::admit(&ctx, &[Operation::Alter])?;
     let message = decode(request.0.clone());
@@ -344,7 +333,7 @@ pub async fn console_message(
     {
         log_sender(&ctx, &caller, "RegisterSchema".to_owned());
     }
-    let executed = execute(apis, Arc::clone(&ctx.broker), &caller, task);
+    let executed = execute(Arc::clone(&ctx.broker), &caller, task);
     let executed = ctx.node.shutdown.until_stopped(executed).await;
     Ok(Reply::Now(PrivateResponse {
         error_code: 0,

@@ -24,6 +24,7 @@ use kafka_protocol::messages::{
 };
 
 use crate::context::RequestContext;
+use crate::data::table::DataApis;
 use crate::errors::partition_error;
 use crate::serve::{Refuse, Reply};
 use barnabas_base::LeaderEpoch;
@@ -58,7 +59,7 @@ fn first_version_for_timestamp(timestamp: i64) -> Option<i16> {
     }
 }
 
-impl Refuse for ListOffsetsRequest {
+impl Refuse<DataApis> for ListOffsetsRequest {
     type Response = ListOffsetsResponse;
 
     fn refuse(&self, version: i16, refusal: &Refusal) -> ListOffsetsResponse {
@@ -344,7 +345,7 @@ fn partition_response(
     response
 }
 
-impl Refuse for OffsetForLeaderEpochRequest {
+impl Refuse<DataApis> for OffsetForLeaderEpochRequest {
     type Response = OffsetForLeaderEpochResponse;
 
     fn refuse(&self, _version: i16, refusal: &Refusal) -> OffsetForLeaderEpochResponse {

@@ -24,6 +24,7 @@ use kafka_protocol::protocol::StrBytes;
 
 use crate::auto_creation;
 use crate::context::{NodeAddress, NodeContext, RequestContext};
+use crate::data::table::DataApis;
 use crate::listing::Listing;
 use crate::serve::{Refuse, Reply};
 use crate::state::reachability;
@@ -66,7 +67,7 @@ fn carries_listener_not_found(version: i16) -> bool {
     version >= 6
 }
 
-impl Refuse for MetadataRequest {
+impl Refuse<DataApis> for MetadataRequest {
     type Response = MetadataResponse;
 
     /// Returns a response with the error code for each topic (MetadataRequest.getErrorResponse).
@@ -359,7 +360,7 @@ fn node_ids(ids: &[NodeId]) -> Vec<BrokerId> {
     ids.iter().map(|id| BrokerId(id.0)).collect()
 }
 
-impl Refuse for DescribeTopicPartitionsRequest {
+impl Refuse<DataApis> for DescribeTopicPartitionsRequest {
     type Response = DescribeTopicPartitionsResponse;
 
     fn refuse(&self, _version: i16, refusal: &Refusal) -> DescribeTopicPartitionsResponse {

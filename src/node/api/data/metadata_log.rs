@@ -23,6 +23,7 @@ use kafka_protocol::protocol::buf::ByteBuf;
 use kafka_protocol::protocol::{Decodable, StrBytes};
 
 use crate::controller::ControllerContext;
+use crate::data::table::DataApis;
 use crate::private;
 use crate::serve::{Refuse, Reply};
 use barnabas_base::logging::error;
@@ -46,7 +47,7 @@ impl Decodable for MetadataFetchRequest {
     }
 }
 
-impl Refuse for MetadataFetchRequest {
+impl Refuse<DataApis> for MetadataFetchRequest {
     type Response = FetchResponse;
 
     fn refuse(&self, _version: i16, refusal: &Refusal) -> FetchResponse {
@@ -282,7 +283,7 @@ async fn read_snapshot(
     }
 }
 
-impl Refuse for VoterMessageRequest {
+impl Refuse<DataApis> for VoterMessageRequest {
     type Response = PrivateResponse;
 
     fn refuse(&self, _version: i16, refusal: &Refusal) -> PrivateResponse {

@@ -1,5 +1,6 @@
 //! The handlers that write and read the records of partitions.
 //!
+//! - `table`: these APIs with their versions, listeners and handlers.
 //! - `produce`: Produce.
 //! - `simple_produce`: its usual case, for several requests at once.
 //! - `produce_order`: lets no batch overtake a refused one.
@@ -24,4 +25,5 @@ pub(crate) mod share;
 pub(crate) mod simple_fetch;
 pub(crate) mod simple_produce;
 mod simple_requests;
+pub(crate) mod table;
 mod traffic;

@@ -18,6 +18,7 @@ use super::produce_outcomes::{
     AppendedBatch, Outcomes, PartitionFailure, carries_topic_ids, failure_response, own_result,
 };
 use crate::context::RequestContext;
+use crate::data::table::DataApis;
 use crate::serve::{Refuse, Reply};
 use crate::verification::{ProducerProtocol, WritingTransaction, producer_epoch};
 use barnabas_base::{FastMap, TopicId};
@@ -52,7 +53,7 @@ const ELECTION_WAIT_PAUSE: Duration = Duration::from_secs(1);
 /// The client id that allows Kafka's own tools to write to internal topics (AdminUtils).
 const ADMIN_CLIENT_ID: &str = "__admin_client";
 
-impl Refuse for ProduceRequest {
+impl Refuse<DataApis> for ProduceRequest {
     type Response = ProduceResponseFrame;
 
     fn refuse(&self, version: i16, refusal: &Refusal) -> ProduceResponseFrame {

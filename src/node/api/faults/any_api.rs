@@ -7,16 +7,15 @@ use std::sync::Arc;
 use bytes::Bytes;
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
-use kafka_protocol::protocol::Decodable;
 
 use super::injection::{Amend, Failure, Injectable, Injection};
 use super::selection::{Part, PartKinds};
-use crate::boxed_response::{BoxedResponse, Response};
+use crate::boxed_response::BoxedResponse;
 use crate::context::RequestContext;
-use crate::serve::{Refuse, Reply};
-use barnabas_protocol::error::{ErrorCode, Refusal};
+use crate::serve::Reply;
+use barnabas_protocol::error::ErrorCode;
 
-/// What the table of APIs has for one that clients send.
+/// What injected faults need of an API.
 #[derive(Clone, Copy)]
 pub(crate) struct ClientApi {
     pub(crate) parts: PartKinds,
@@ -24,7 +23,7 @@ pub(crate) struct ClientApi {
     pub(crate) decode: fn(&Bytes, i16) -> Option<Box<dyn AnyRequest>>,
 }
 
-/// A decoded request with its handler.
+/// A decoded request.
 pub(crate) trait AnyRequest: Send + Sync {
     fn parts(&mut self, ctx: &RequestContext) -> Vec<Part>;
     fn can_fail(&self, ctx: &RequestContext, parts: &[Part], code: ErrorCode) -> bool;
@@ -40,27 +39,16 @@ pub(crate) trait AnyRequest: Send + Sync {
     ) -> BoxFuture<'static, Reply<BoxedResponse>>;
 }
 
-type Handler<R> = fn(RequestContext, Arc<R>) -> BoxFuture<'static, Handled<R>>;
-type Handled<R> = Result<Reply<<R as Refuse>::Response>, Refusal>;
+pub(super) fn decode<R: Injectable>(body: &Bytes, version: i16) -> Option<Box<dyn AnyRequest>> {
+    let request = R::decode_body(body, version)?;
+    Some(Box::new(Decoded { request }))
+}
 
-struct Decoded<R: Injectable> {
+struct Decoded<R> {
     request: R,
-    handler: Handler<R>,
 }
 
-pub(crate) fn decode<R>(
-    body: &Bytes,
-    version: i16,
-    handler: Handler<R>,
-) -> Option<Box<dyn AnyRequest>>
-where
-    R: Decodable + Injectable<Response: Response>,
-{
-    let request = R::decode(&mut body.clone(), version).ok()?;
-    Some(Box::new(Decoded { request, handler }))
-}
-
-impl<R: Injectable<Response: Response>> AnyRequest for Decoded<R> {
+impl<R: Injectable> AnyRequest for Decoded<R> {
     fn parts(&mut self, ctx: &RequestContext) -> Vec<Part> {
         let mut parts = Vec::new();
         self.request.retain_parts(ctx, &mut |part| {
@@ -99,7 +87,7 @@ impl<R: Injectable<Response: Response>> AnyRequest for Decoded<R> {
             None => (self.request, None),
             Some(failure) => match self.request.inject(&ctx, failure) {
                 Injection::Whole(response) => {
-                    return Box::pin(std::future::ready(Reply::Now(erase(response, None))));
+                    return Box::pin(std::future::ready(Reply::Now(erase::<R>(response, None))));
                 }
                 Injection::Partly(rest, amend) => (rest, Some(amend)),
             },
@@ -107,14 +95,14 @@ impl<R: Injectable<Response: Response>> AnyRequest for Decoded<R> {
         ctx.common.amends_response = amend.is_some();
         let request = Arc::new(request);
         let version = ctx.version;
-        let handling = (self.handler)(ctx, request.clone());
+        let handling = R::handle(ctx, request.clone());
         Box::pin(handling.map(move |handled| match handled {
-            Err(refusal) => Reply::Now(erase(request.refuse(version, &refusal), amend)),
-            Ok(Reply::Now(response)) => Reply::Now(erase(response, amend)),
+            Err(refusal) => Reply::Now(erase::<R>(request.refuse(version, &refusal), amend)),
+            Ok(Reply::Now(response)) => Reply::Now(erase::<R>(response, amend)),
             Ok(Reply::Boxed(response)) => Reply::Now(response),
-            Ok(Reply::Pending(response)) => Reply::Pending(erase_later(response, amend)),
+            Ok(Reply::Pending(response)) => Reply::Pending(erase_later::<R>(response, amend)),
             Ok(Reply::PendingInOrder(response)) => {
-                Reply::PendingInOrder(erase_later(response, amend))
+                Reply::PendingInOrder(erase_later::<R>(response, amend))
             }
             Ok(Reply::NoResponse) => Reply::NoResponse,
             Ok(Reply::CloseConnection(cause)) => Reply::CloseConnection(cause),
@@ -122,16 +110,19 @@ impl<R: Injectable<Response: Response>> AnyRequest for Decoded<R> {
     }
 }
 
-fn erase<T: Response>(mut response: T, amend: Option<Amend<T>>) -> BoxedResponse {
+fn erase<R: Injectable>(
+    mut response: R::Response,
+    amend: Option<Amend<R::Response>>,
+) -> BoxedResponse {
     if let Some(amend) = amend {
         amend(&mut response);
     }
-    BoxedResponse(Box::new(response))
+    R::boxed(response)
 }
 
-fn erase_later<T: Response>(
-    response: BoxFuture<'static, T>,
-    amend: Option<Amend<T>>,
+fn erase_later<R: Injectable>(
+    response: BoxFuture<'static, R::Response>,
+    amend: Option<Amend<R::Response>>,
 ) -> BoxFuture<'static, BoxedResponse> {
-    Box::pin(async { erase(response.await, amend) })
+    Box::pin(async { erase::<R>(response.await, amend) })
 }

@@ -5,15 +5,22 @@ use std::collections::HashMap;
 use std::hash::Hash;
 
 use super::selection::{Match, Part, PartKinds};
+use crate::boxed_response::Response;
 use crate::context::RequestContext;
 use crate::response_errors::ResponseErrors;
-use crate::serve::Refuse;
+use crate::serve::BrokerRequest;
 use barnabas_base::TopicId;
 use barnabas_protocol::error::{ErrorCode, Refusal};
 
-/// A request of clients, into which errors can be injected. By default it fails as a whole.
+/// A request that clients send.
+pub(crate) trait ClientRequest: Send + Sync + 'static {
+    /// The subject whose table has the API.
+    type Subject;
+}
+
+/// A request into which errors can be injected. By default it fails as a whole.
 pub(crate) trait Injectable:
-    Refuse<Response: ResponseErrors> + Send + Sync + Sized + 'static
+    ClientRequest + BrokerRequest<<Self as ClientRequest>::Subject, Response: Response>
 {
     const PARTS: PartKinds = &[];
 
@@ -38,7 +45,7 @@ pub(crate) trait Injectable:
 
 pub(crate) type Keep<'a> = &'a mut dyn FnMut(Part) -> bool;
 
-pub(crate) enum Injection<R: Refuse> {
+pub(crate) enum Injection<R: Injectable> {
     /// Nothing is executed.
     Whole(R::Response),
     /// This request is executed, and the function adds the errors to its response.
@@ -115,7 +122,7 @@ pub(super) fn divide<R: Injectable + Clone>(
 }
 
 /// Refuses the parts that fail, and executes the rest. `merge` adds the refusal to the response.
-pub(super) fn refuse_parts<R: Injectable<Response: Send> + Clone>(
+pub(super) fn refuse_parts<R: Injectable + Clone>(
     request: R,
     ctx: &RequestContext,
     failure: &Failure,

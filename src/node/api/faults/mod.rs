@@ -9,6 +9,7 @@
 //! - `positions`: which members of groups have begun to read. `observe` finds that in requests.
 //! - `reset`: what requests meet during and after a reset of the records.
 //! - `intercept`: executes a request under the rules.
+//! - `client_apis`: the APIs that faults can reach.
 //! - `any_api`: requests and responses behind one type each.
 //! - `injection`: how an error enters a response.
 //! - `apis`, `fetch`, `metadata`, `offsets`, `share`, `share_offsets`: the place of an error in each API.
@@ -23,6 +24,7 @@
 
 mod any_api;
 mod apis;
+mod client_apis;
 mod controls;
 mod fetch;
 mod injection;
@@ -39,9 +41,8 @@ mod share;
 mod share_offsets;
 pub mod table;
 
-pub(super) use self::any_api::{ClientApi, decode};
+pub(crate) use self::client_apis::client_api;
 pub(crate) use self::controls::BrokerControls;
 pub use self::controls::RequestControls;
-pub(super) use self::injection::Injectable;
 pub(super) use self::intercept::intercept;
 pub use self::observe::{existing_partitions, is_in_log};

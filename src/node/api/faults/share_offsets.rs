@@ -104,7 +104,7 @@ fn group_part(id: &str, is_only_part: bool, keep: Keep<'_>) -> Part {
 }
 
 /// Adds errors to the response to the rest of a request, or to an empty response if there is no rest.
-fn add_errors<R: Refuse<Response: Default>>(
+fn add_errors<R: Injectable<Response: Default>>(
     rest: Option<R>,
     add: impl FnOnce(&mut R::Response) + Send + 'static,
 ) -> Injection<R> {

@@ -18,6 +18,7 @@ use kafka_protocol::messages::{
 };
 use kafka_protocol::protocol::Request;
 
+use crate::admin::table::AdminApis;
 use crate::context::{NodeContext, RequestContext};
 use crate::controller::ControllerContext;
 use crate::forward;
@@ -90,7 +91,7 @@ impl AclRequest for DeleteAclsRequest {
     }
 }
 
-impl Refuse for CreateAclsRequest {
+impl Refuse<AdminApis> for CreateAclsRequest {
     type Response = CreateAclsResponse;
 
     fn refuse(&self, _version: i16, refusal: &Refusal) -> CreateAclsResponse {
@@ -99,7 +100,7 @@ impl Refuse for CreateAclsRequest {
     }
 }
 
-impl Refuse for DeleteAclsRequest {
+impl Refuse<AdminApis> for DeleteAclsRequest {
     type Response = DeleteAclsResponse;
 
     fn refuse(&self, _version: i16, refusal: &Refusal) -> DeleteAclsResponse {

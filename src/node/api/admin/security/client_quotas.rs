@@ -14,6 +14,7 @@ use kafka_protocol::messages::{
     DescribeClientQuotasResponse,
 };
 
+use crate::admin::table::AdminApis;
 use crate::context::RequestContext;
 use crate::controller::ControllerContext;
 use crate::serve::{Refuse, Reply};
@@ -25,7 +26,7 @@ use barnabas_protocol::error::{ErrorCode, Refusal};
 use barnabas_security::acl::{Operation, Resource};
 use barnabas_security::quota::limits::{CLIENT_ID, IP, USER, parse_address};
 
-impl Refuse for DescribeClientQuotasRequest {
+impl Refuse<AdminApis> for DescribeClientQuotasRequest {
     type Response = DescribeClientQuotasResponse;
 
     fn refuse(&self, _version: i16, refusal: &Refusal) -> DescribeClientQuotasResponse {
@@ -157,7 +158,7 @@ impl<'a> RequiredName<'a> {
     }
 }
 
-impl Refuse for AlterClientQuotasRequest {
+impl Refuse<AdminApis> for AlterClientQuotasRequest {
     type Response = AlterClientQuotasResponse;
 
     fn refuse(&self, _version: i16, refusal: &Refusal) -> AlterClientQuotasResponse {

@@ -6,19 +6,13 @@
 
 use std::sync::Arc;
 
-use bytes::Bytes;
 use kafka_protocol::messages::{
     SaslAuthenticateRequest, SaslAuthenticateResponse, SaslHandshakeRequest, SaslHandshakeResponse,
 };
-use kafka_protocol::protocol::Request;
 
 use crate::context::NodeContext;
-use crate::serve::{Refuse, Reply};
-use barnabas_protocol::chunk::Chunks;
+use crate::serve::Reply;
 use barnabas_protocol::error::{ErrorCode, Refusal};
-use barnabas_protocol::header::RequestPrefix;
-use barnabas_protocol::request;
-use barnabas_protocol::response::EncodeResponse;
 
 /// Refuses to choose a SASL mechanism outside of a login.
 pub(crate) async fn handshake(
@@ -35,23 +29,4 @@ pub(crate) async fn authenticate(
 ) -> Result<Reply<SaslAuthenticateResponse>, Refusal> {
     let message = "SaslAuthenticate request received after successful authentication";
     Err(Refusal::new(ErrorCode::IllegalSaslState, message))
-}
-
-/// Encodes the refusal of a request that has arrived in the middle of a login.
-pub(crate) fn encode_refusal<R>(
-    prefix: RequestPrefix,
-    body: &Bytes,
-    refusal: &Refusal,
-) -> Option<Chunks>
-where
-    R: Request + Refuse<Response: EncodeResponse>,
-{
-    let version = prefix.api_version;
-    let request = request::decode::<R>(body, version).ok();
-    let response = request
-        .filter(R::expects_response)?
-        .refuse(version, refusal);
-    response
-        .encode_frame(prefix.correlation_id, version, u32::MAX)
-        .ok()
 }

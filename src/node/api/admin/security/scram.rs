@@ -15,6 +15,7 @@ use kafka_protocol::messages::{
     DescribeUserScramCredentialsRequest, DescribeUserScramCredentialsResponse,
 };
 
+use crate::admin::table::AdminApis;
 use crate::context::NodeContext;
 use crate::controller::ControllerContext;
 use crate::serve::{Refuse, Reply};
@@ -24,7 +25,7 @@ use barnabas_metadata::image::security::Scram;
 use barnabas_protocol::error::{ErrorCode, Refusal};
 use barnabas_security::acl::{Operation, Resource};
 
-impl Refuse for DescribeUserScramCredentialsRequest {
+impl Refuse<AdminApis> for DescribeUserScramCredentialsRequest {
     type Response = DescribeUserScramCredentialsResponse;
 
     /// Returns the error also for each requested user, but without the name, as Kafka does.
@@ -104,7 +105,7 @@ fn user_result(
     }
 }
 
-impl Refuse for AlterUserScramCredentialsRequest {
+impl Refuse<AdminApis> for AlterUserScramCredentialsRequest {
     type Response = AlterUserScramCredentialsResponse;
 
     fn refuse(&self, _version: i16, refusal: &Refusal) -> AlterUserScramCredentialsResponse {

@@ -20,6 +20,7 @@ use kafka_protocol::messages::{
 };
 use kafka_protocol::protocol::StrBytes;
 
+use crate::admin::table::AdminApis;
 use crate::context::{NodeContext, RequestContext};
 use crate::controller::{ControllerContext, RequestOrigin};
 use crate::forward::forward;
@@ -42,7 +43,7 @@ const FIRST_VERSION_WITH_REQUESTER: i16 = 3;
 /// The times in the response to a request that has not reached the controller.
 const NO_TIME: i64 = -1;
 
-impl Refuse for CreateDelegationTokenRequest {
+impl Refuse<AdminApis> for CreateDelegationTokenRequest {
     type Response = CreateDelegationTokenResponse;
 
     fn refuse(&self, version: i16, refusal: &Refusal) -> CreateDelegationTokenResponse {

@@ -36,6 +36,7 @@ use kafka_protocol::messages::{
 use kafka_protocol::protocol::StrBytes;
 
 use crate::context::RequestContext;
+use crate::coordinators::table::CoordinatorApis;
 use crate::serve::{Refuse, Reply};
 use crate::text::{specific_error_message, stored_text, to_arc_str};
 use barnabas_coordinator::group::requests::{
@@ -53,7 +54,7 @@ fn copy_pair(name: &StrBytes, data: &Bytes) -> (Arc<str>, Bytes) {
 
 // APIs for the members of groups.
 
-impl Refuse for JoinGroupRequest {
+impl Refuse<CoordinatorApis> for JoinGroupRequest {
     type Response = JoinGroupResponse;
 
     fn refuse(&self, version: i16, refusal: &Refusal) -> JoinGroupResponse {
@@ -146,7 +147,7 @@ fn join_response(version: i16, joined: &JoinResult) -> JoinGroupResponse {
     response
 }
 
-impl Refuse for SyncGroupRequest {
+impl Refuse<CoordinatorApis> for SyncGroupRequest {
     type Response = SyncGroupResponse;
 
     fn refuse(&self, _version: i16, refusal: &Refusal) -> SyncGroupResponse {
@@ -297,7 +298,7 @@ pub(crate) async fn list(
         .into())
 }
 
-impl Refuse for DescribeGroupsRequest {
+impl Refuse<CoordinatorApis> for DescribeGroupsRequest {
     type Response = DescribeGroupsResponse;
 
     fn refuse(&self, version: i16, refusal: &Refusal) -> DescribeGroupsResponse {
@@ -369,7 +370,7 @@ fn refused_group(version: i16, group: &GroupId, refusal: &Refusal) -> GroupDescr
     described
 }
 
-impl Refuse for DeleteGroupsRequest {
+impl Refuse<CoordinatorApis> for DeleteGroupsRequest {
     type Response = DeleteGroupsResponse;
 
     fn refuse(&self, _version: i16, refusal: &Refusal) -> DeleteGroupsResponse {

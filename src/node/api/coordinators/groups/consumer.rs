@@ -24,6 +24,7 @@ use kafka_protocol::protocol::StrBytes;
 
 use super::described::{authorize_assigned_topics, describe_groups};
 use crate::context::RequestContext;
+use crate::coordinators::table::CoordinatorApis;
 use crate::serve::{Refuse, Reply};
 use crate::text::{specific_error_message, stored_text, to_arc_str, topic_name};
 use barnabas_base::TopicId;
@@ -104,7 +105,7 @@ fn heartbeat_response(heartbeat: &ConsumerHeartbeatResult) -> ConsumerGroupHeart
         .with_assignment(assignment)
 }
 
-impl Refuse for ConsumerGroupDescribeRequest {
+impl Refuse<CoordinatorApis> for ConsumerGroupDescribeRequest {
     type Response = ConsumerGroupDescribeResponse;
 
     fn refuse(&self, _version: i16, refusal: &Refusal) -> ConsumerGroupDescribeResponse {

@@ -14,6 +14,7 @@ use kafka_protocol::protocol::StrBytes;
 
 use crate::auto_creation;
 use crate::context::{NodeAddress, RequestContext};
+use crate::coordinators::table::CoordinatorApis;
 use crate::serve::{Refuse, Reply};
 use crate::text::error_message;
 use barnabas_coordinator::shards;
@@ -42,7 +43,7 @@ fn carries_error_message(version: i16) -> bool {
     version >= 1
 }
 
-impl Refuse for FindCoordinatorRequest {
+impl Refuse<CoordinatorApis> for FindCoordinatorRequest {
     type Response = FindCoordinatorResponse;
 
     fn refuse(&self, version: i16, refusal: &Refusal) -> FindCoordinatorResponse {

@@ -18,6 +18,7 @@ use kafka_protocol::protocol::{Encodable, StrBytes};
 
 use super::offsets::TopicsBy;
 use crate::context::RequestContext;
+use crate::coordinators::table::CoordinatorApis;
 use crate::listing::{Listing, PIECE_BYTES};
 use crate::serve::{Refuse, Reply};
 use crate::text::{stored_text, to_arc_str, to_str_bytes, topic_name};
@@ -79,7 +80,7 @@ impl<'a> From<&'a OffsetFetchRequestTopics> for RequestedPartitions<'a> {
 /// The result for one group: its committed offsets by topic, and an error for the whole group.
 type GroupOffsets = (Vec<(TopicId, FetchedTopic)>, ErrorCode);
 
-impl Refuse for OffsetFetchRequest {
+impl Refuse<CoordinatorApis> for OffsetFetchRequest {
     type Response = OffsetFetchResponse;
 
     fn refuse(&self, version: i16, refusal: &Refusal) -> OffsetFetchResponse {

@@ -21,6 +21,7 @@ use kafka_protocol::messages::{
 };
 
 use crate::context::RequestContext;
+use crate::coordinators::table::CoordinatorApis;
 use crate::serve::{Refuse, Reply};
 use crate::text::to_arc_str;
 use barnabas_base::{LeaderEpoch, TopicId};
@@ -42,7 +43,7 @@ const USUAL_METADATA_BYTES: usize = 64;
 
 // OffsetCommit.
 
-impl Refuse for OffsetCommitRequest {
+impl Refuse<CoordinatorApis> for OffsetCommitRequest {
     type Response = OffsetCommitResponse;
 
     fn refuse(&self, _version: i16, refusal: &Refusal) -> OffsetCommitResponse {

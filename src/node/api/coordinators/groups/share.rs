@@ -17,6 +17,7 @@ use kafka_protocol::protocol::StrBytes;
 use super::classic::distinct_groups;
 use super::described::{authorize_assigned_topics, describe_groups};
 use crate::context::RequestContext;
+use crate::coordinators::table::CoordinatorApis;
 use crate::serve::{Refuse, Reply};
 use crate::text::{specific_error_message, stored_text, to_arc_str, topic_name};
 use barnabas_base::logging::warn;
@@ -101,7 +102,7 @@ pub(crate) async fn heartbeat(
         .into())
 }
 
-impl Refuse for ShareGroupDescribeRequest {
+impl Refuse<CoordinatorApis> for ShareGroupDescribeRequest {
     type Response = ShareGroupDescribeResponse;
 
     fn refuse(&self, _version: i16, refusal: &Refusal) -> ShareGroupDescribeResponse {

@@ -28,6 +28,7 @@ use kafka_protocol::messages::{
 
 use super::share::check_enabled;
 use crate::context::RequestContext;
+use crate::coordinators::table::CoordinatorApis;
 use crate::serve::{Refuse, Reply};
 use crate::text::{error_message, specific_error_message, to_arc_str, topic_name};
 use barnabas_base::TopicId;
@@ -43,7 +44,7 @@ use barnabas_protocol::error::{ErrorCode, Refusal};
 use barnabas_security::acl::{Operation, Resource};
 use barnabas_security::audit::Change;
 
-impl Refuse for DescribeShareGroupOffsetsRequest {
+impl Refuse<CoordinatorApis> for DescribeShareGroupOffsetsRequest {
     type Response = DescribeShareGroupOffsetsResponse;
 
     fn refuse(&self, _version: i16, refusal: &Refusal) -> Self::Response {

@@ -16,9 +16,8 @@ use kafka_protocol::messages::{
 use kafka_protocol::protocol::Request;
 
 use crate::context::RequestContext;
-use crate::response_errors::{ResponseError, ResponseErrors};
+use crate::coordinators::table::CoordinatorApis;
 use crate::serve::{Refuse, Reply};
-use crate::throttle::ThrottledResponse;
 use barnabas_coordinator::share_state::{
     DeleteState, InitializeState, ReadState, ReadSummary, StateCall, WriteState,
 };
@@ -51,7 +50,7 @@ pub(crate) async fn serve<C: StateCall>(
 
 macro_rules! state_apis {
     ($($request:ident => $response:ty: $call:ident;)+) => { $(
-        impl Refuse for $request {
+        impl Refuse<CoordinatorApis> for $request {
             type Response = $response;
 
             fn refuse(&self, _: i16, refusal: &Refusal) -> $response {
@@ -63,22 +62,6 @@ macro_rules! state_apis {
                     }
                 }
                 $call::to_response(outcomes)
-            }
-        }
-
-        impl ThrottledResponse for $response {
-            fn throttle_time_ms(&mut self) -> Option<&mut i32> {
-                None
-            }
-        }
-
-        impl ResponseErrors for $response {
-            fn visit_errors(&self, visit: &mut dyn FnMut(&ResponseError<'_>)) {
-                let partitions = self.results.iter().flat_map(|topic| &topic.partitions);
-                let codes = partitions.map(|partition| partition.error_code);
-                for code in codes.filter(|code| *code != 0) {
-                    visit(&ResponseError::new(code));
-                }
             }
         }
     )+ };

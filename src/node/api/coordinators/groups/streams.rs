@@ -18,6 +18,7 @@ use super::described::describe_groups;
 use super::streams_level::{self, check_enabled};
 use super::streams_topics;
 use crate::context::RequestContext;
+use crate::coordinators::table::CoordinatorApis;
 use crate::serve::{Refuse, Reply};
 use crate::text::{to_arc_str, to_str_bytes};
 use barnabas_coordinator::group::requests::{DescribeStreamsGroups, StreamsHeartbeat};
@@ -36,7 +37,7 @@ use barnabas_protocol::messages::streams_heartbeat::{
 use barnabas_protocol::text::STRING_BYTES_MAX;
 use barnabas_security::acl::{Operation, Resource};
 
-impl Refuse for StreamsGroupHeartbeatRequest {
+impl Refuse<CoordinatorApis> for StreamsGroupHeartbeatRequest {
     type Response = StreamsGroupHeartbeatResponse;
 
     fn refuse(&self, _version: i16, refusal: &Refusal) -> Self::Response {
@@ -117,7 +118,7 @@ fn check_topics(ctx: &RequestContext, topology: &Topology) -> Result<(), Refusal
     Err(Refusal::new(ErrorCode::StreamsInvalidTopology, words))
 }
 
-impl Refuse for StreamsGroupDescribeRequest {
+impl Refuse<CoordinatorApis> for StreamsGroupDescribeRequest {
     type Response = StreamsGroupDescribeResponse;
 
     fn refuse(&self, _version: i16, refusal: &Refusal) -> Self::Response {
@@ -191,7 +192,7 @@ fn refused_group(group_id: Arc<str>, refusal: &Refusal) -> DescribedGroup {
     }
 }
 
-impl Refuse for StreamsGroupTopologyDescriptionUpdateRequest {
+impl Refuse<CoordinatorApis> for StreamsGroupTopologyDescriptionUpdateRequest {
     type Response = StreamsGroupTopologyDescriptionUpdateResponse;
 
     fn refuse(&self, _version: i16, refusal: &Refusal) -> Self::Response {

@@ -24,8 +24,9 @@ use kafka_protocol::messages::{
     AddPartitionsToTxnResponse, EndTxnRequest, EndTxnResponse, WriteTxnMarkersResponse,
 };
 
-use super::producers::fencing_code;
+use super::producers::{bump_epoch, fencing_code};
 use crate::context::RequestContext;
+use crate::coordinators::table::CoordinatorApis;
 use crate::serve::{Refuse, Reply};
 use crate::text::{to_arc_str, topic_name};
 use crate::verification::producer_epoch;
@@ -51,7 +52,7 @@ fn knows_producer_fenced(version: i16) -> bool {
     version >= 2
 }
 
-impl Refuse for AddPartitionsToTxnRequest {
+impl Refuse<CoordinatorApis> for AddPartitionsToTxnRequest {
     type Response = AddPartitionsToTxnResponse;
 
     fn refuse(&self, version: i16, refusal: &Refusal) -> AddPartitionsToTxnResponse {
@@ -236,7 +237,7 @@ pub(crate) async fn end(
     if request.committed && ctx.broker.backup.is_some() {
         turn = Some(transactions.commits.read().await);
     }
-    let next = ctx.bump_epoch(id, end).await.map_err(for_client)?;
+    let next = bump_epoch(&ctx, id, end).await.map_err(for_client)?;
     drop(turn);
     let mut response = EndTxnResponse::default();
     if bumps_epoch {
@@ -252,7 +253,7 @@ pub(crate) async fn end(
     Ok(response.into())
 }
 
-impl Refuse for WriteTxnMarkersRequest {
+impl Refuse<CoordinatorApis> for WriteTxnMarkersRequest {
     type Response = WriteTxnMarkersResponse;
 
     fn refuse(&self, _version: i16, refusal: &Refusal) -> WriteTxnMarkersResponse {

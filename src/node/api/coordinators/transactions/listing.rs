@@ -14,6 +14,7 @@ use kafka_protocol::messages::{
 use kafka_protocol::protocol::StrBytes;
 
 use crate::context::{NodeContext, RequestContext};
+use crate::coordinators::table::CoordinatorApis;
 use crate::serve::{Refuse, Reply};
 use crate::text::{stored_text, to_arc_str, to_str_bytes, topic_name};
 use barnabas_base::re2::TopicRegex;
@@ -23,7 +24,7 @@ use barnabas_os::{clock, clock_jumps};
 use barnabas_protocol::error::{ErrorCode, Refusal};
 use barnabas_security::acl::{Operation, Resource};
 
-impl Refuse for DescribeTransactionsRequest {
+impl Refuse<CoordinatorApis> for DescribeTransactionsRequest {
     type Response = DescribeTransactionsResponse;
 
     fn refuse(&self, _version: i16, refusal: &Refusal) -> DescribeTransactionsResponse {

@@ -19,6 +19,7 @@ use kafka_protocol::messages::{
 
 use crate::context::RequestContext;
 use crate::coordinators::groups::offsets::{TopicsBy, commit_offsets};
+use crate::coordinators::table::CoordinatorApis;
 use crate::serve::{Refuse, Reply};
 use crate::verification::{ProducerProtocol, WritingTransaction, producer_epoch};
 use barnabas_coordinator::entry::Producer;
@@ -27,7 +28,7 @@ use barnabas_metadata::names::GROUP_METADATA_TOPIC;
 use barnabas_protocol::error::{ErrorCode, Refusal};
 use barnabas_security::acl::{Operation, Resource};
 
-impl Refuse for TxnOffsetCommitRequest {
+impl Refuse<CoordinatorApis> for TxnOffsetCommitRequest {
     type Response = TxnOffsetCommitResponse;
 
     fn refuse(&self, _version: i16, refusal: &Refusal) -> TxnOffsetCommitResponse {

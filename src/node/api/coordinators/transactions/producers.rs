@@ -19,6 +19,7 @@ use kafka_protocol::protocol::StrBytes;
 
 use crate::context::RequestContext;
 use crate::controller::ControllerContext;
+use crate::coordinators::table::CoordinatorApis;
 use crate::errors::partition_error;
 use crate::serve::{Refuse, Reply};
 use crate::text::{error_message, to_arc_str};
@@ -49,67 +50,65 @@ pub(super) fn fencing_code(code: ErrorCode, knows_producer_fenced: bool) -> Erro
     }
 }
 
-impl RequestContext {
-    /// Sends a request to the transaction coordinator, with an unused producer id if it needs one.
-    pub(super) async fn bump_epoch<A>(
-        &self,
-        transactional_id: &str,
-        request: impl Fn(Option<ProducerId>) -> A,
-    ) -> Result<ProducerEpoch, ErrorCode>
-    where
-        A: Request<TxnMachine, Response = Result<ProducerEpoch, NotBumped>>,
-    {
-        let mut unused_id = None;
-        loop {
-            match self
-                .broker
-                .transactions
-                .send(transactional_id, request(unused_id))
-                .await?
-            {
-                Ok(producer) => return Ok(producer),
-                Err(NotBumped::Refused(code)) => return Err(code),
-                Err(NotBumped::NeedsProducerId) => {
-                    unused_id = Some(Box::pin(self.new_producer_id()).await?)
-                }
+/// Sends a request to the transaction coordinator, with an unused producer id if it needs one.
+pub(super) async fn bump_epoch<A>(
+    ctx: &RequestContext,
+    transactional_id: &str,
+    request: impl Fn(Option<ProducerId>) -> A,
+) -> Result<ProducerEpoch, ErrorCode>
+where
+    A: Request<TxnMachine, Response = Result<ProducerEpoch, NotBumped>>,
+{
+    let mut unused_id = None;
+    loop {
+        match ctx
+            .broker
+            .transactions
+            .send(transactional_id, request(unused_id))
+            .await?
+        {
+            Ok(producer) => return Ok(producer),
+            Err(NotBumped::Refused(code)) => return Err(code),
+            Err(NotBumped::NeedsProducerId) => {
+                unused_id = Some(Box::pin(new_producer_id(ctx)).await?)
             }
         }
     }
+}
 
-    /// Returns an unused producer id. Without a controller, the error makes the client retry.
-    async fn new_producer_id(&self) -> Result<ProducerId, ErrorCode> {
-        let allocation = self
-            .broker
-            .producer_ids
-            .allocate(|| self.request_producer_ids());
-        let allocated = clock::timeout(ALLOCATION_TIMEOUT, allocation).await;
-        allocated
-            .ok()
-            .and_then(Result::ok)
-            .ok_or(ErrorCode::CoordinatorLoadInProgress)
-    }
+/// Returns an unused producer id. Without a controller, the error makes the client retry.
+async fn new_producer_id(ctx: &RequestContext) -> Result<ProducerId, ErrorCode> {
+    let allocation = ctx
+        .broker
+        .producer_ids
+        .allocate(|| request_producer_ids(ctx));
+    let allocated = clock::timeout(ALLOCATION_TIMEOUT, allocation).await;
+    allocated
+        .ok()
+        .and_then(Result::ok)
+        .ok_or(ErrorCode::CoordinatorLoadInProgress)
+}
 
-    async fn request_producer_ids(&self) -> Result<ProducerIdBlock, Refusal> {
-        let request = AllocateProducerIdsRequest::default()
-            .with_broker_id(self.node.node_id.0.into())
-            .with_broker_epoch(self.broker.broker_epoch);
-        let response = self
-            .broker
-            .controller
-            .call(&request, ALLOCATION_TIMEOUT)
-            .await;
-        let response = response.map_err(|_| ErrorCode::RequestTimedOut)?;
-        let checked = ErrorCode::check(response.error_code);
-        if checked == Err(ErrorCode::ClusterAuthorizationFailed) {
-            let denial = &self.broker.producer_ids.denial;
-            denial.log("the controller", "no producer ids can be allocated");
-        }
-        checked?;
-        Ok(ProducerIdBlock {
-            first: ProducerId(response.producer_id_start.0),
-            len: response.producer_id_len,
-        })
+async fn request_producer_ids(ctx: &RequestContext) -> Result<ProducerIdBlock, Refusal> {
+    let request = AllocateProducerIdsRequest::default()
+        .with_broker_id(ctx.node.node_id.0.into())
+        .with_broker_epoch(ctx.broker.broker_epoch);
+    let response = ctx
+        .broker
+        .controller
+        .call(&request, ALLOCATION_TIMEOUT)
+        .await;
+    let response = response.map_err(|_| ErrorCode::RequestTimedOut)?;
+    let checked = ErrorCode::check(response.error_code);
+    if checked == Err(ErrorCode::ClusterAuthorizationFailed) {
+        let denial = &ctx.broker.producer_ids.denial;
+        denial.log("the controller", "no producer ids can be allocated");
     }
+    checked?;
+    Ok(ProducerIdBlock {
+        first: ProducerId(response.producer_id_start.0),
+        len: response.producer_id_len,
+    })
 }
 
 /// Assigns the next block of producer ids to a broker.
@@ -129,7 +128,7 @@ pub(crate) async fn allocate_producer_ids(
         .into())
 }
 
-impl Refuse for InitProducerIdRequest {
+impl Refuse<CoordinatorApis> for InitProducerIdRequest {
     type Response = InitProducerIdResponse;
 
     fn refuse(&self, _version: i16, refusal: &Refusal) -> InitProducerIdResponse {
@@ -159,7 +158,7 @@ pub(crate) async fn init_producer_id(
     }
     let producer = match &request.transactional_id {
         None => ProducerEpoch {
-            id: ctx.new_producer_id().await?,
+            id: new_producer_id(&ctx).await?,
             epoch: 0,
         },
         Some(id) => {
@@ -195,12 +194,12 @@ async fn init_transactional(
         current,
         unused_id,
     };
-    ctx.bump_epoch(id, init)
+    bump_epoch(&ctx, id, init)
         .await
         .map_err(|code| fencing_code(code, ctx.version >= 4))
 }
 
-impl Refuse for DescribeProducersRequest {
+impl Refuse<CoordinatorApis> for DescribeProducersRequest {
     type Response = DescribeProducersResponse;
 
     fn refuse(&self, _version: i16, refusal: &Refusal) -> DescribeProducersResponse {

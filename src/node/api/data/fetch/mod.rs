@@ -48,6 +48,7 @@ use self::response::error_response;
 use self::throttle::LeaderThrottle;
 use self::version::carries_topic_ids;
 use crate::context::RequestContext;
+use crate::data::table::DataApis;
 use crate::data::traffic;
 use crate::serve::{Refuse, Reply};
 use crate::state::fetch_session::parked::ReadConditions;
@@ -68,7 +69,7 @@ const WAITING_PARTITION_BYTES: usize = size_of::<ResolvedPartition>() + 64;
 /// The longest wait while others wait for memory. It is the default of clients, which thus never spin.
 const WAIT_IN_SHORTAGE_MS: u16 = 500;
 
-impl Refuse for FetchRequest {
+impl Refuse<DataApis> for FetchRequest {
     type Response = FetchResponseFrame;
 
     fn refuse(&self, version: i16, refusal: &Refusal) -> FetchResponseFrame {

@@ -10,6 +10,7 @@ use std::sync::Arc;
 
 use super::checks::{PartitionChecks, Referrals, check_member, lock_timeout_ms, to_refusal};
 use crate::context::RequestContext;
+use crate::data::table::DataApis;
 use crate::serve::{Refuse, Reply};
 use barnabas_protocol::error::{ErrorCode, Refusal};
 use barnabas_protocol::messages::share_acknowledge::{
@@ -20,7 +21,7 @@ use barnabas_share::loaded::Unconfirmed;
 use barnabas_share::partition::Acknowledgements;
 use barnabas_share::session::{FINAL_EPOCH, INITIAL_EPOCH, PartitionId, ShareSession};
 
-impl Refuse for ShareAcknowledgeRequest {
+impl Refuse<DataApis> for ShareAcknowledgeRequest {
     type Response = ShareAcknowledgeResponse;
 
     fn refuse(&self, _: i16, refusal: &Refusal) -> ShareAcknowledgeResponse {

@@ -17,6 +17,7 @@ use tokio::sync::watch;
 use super::acknowledge::Applied;
 use super::checks::{PartitionChecks, Referrals, check_member, lock_timeout_ms, to_refusal};
 use crate::context::RequestContext;
+use crate::data::table::DataApis;
 use crate::errors::partition_error;
 use crate::serve::{Refuse, Reply};
 use barnabas_os::clock;
@@ -39,7 +40,7 @@ const UNKNOWN_PARTITIONS_MAX: usize = 2000;
 /// The longest time for which a slow share coordinator delays the first records of a session.
 const CHECK_WAIT_MAX: Duration = Duration::from_secs(5);
 
-impl Refuse for ShareFetchRequest {
+impl Refuse<DataApis> for ShareFetchRequest {
     type Response = ShareFetchFrame;
 
     fn refuse(&self, _: i16, refusal: &Refusal) -> ShareFetchFrame {
