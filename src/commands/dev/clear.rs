@@ -9,7 +9,7 @@ use super::cluster::Cluster;
 use super::pending::Pending;
 use super::services::LedPartition;
 use super::share_progress;
-use barnabas_api::state::cleared::ClearedEnds;
+use barnabas_api_common::state::cleared::ClearedEnds;
 use barnabas_base::FastMap;
 use barnabas_coordinator::group::requests::{AlterShareOffsets, GroupSummary, RaiseOffsets};
 use barnabas_metadata::own_topics::is_internal_for_tools;

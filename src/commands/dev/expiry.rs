@@ -17,7 +17,7 @@ use tokio::sync::oneshot;
 use super::cluster::Cluster;
 use super::pending::{Pending, retry};
 use super::settle::RunningBroker;
-use barnabas_api::context::BrokerServices;
+use barnabas_api_common::context::BrokerServices;
 use barnabas_base::logging::warn;
 use barnabas_controller::requests::AgeTokens;
 use barnabas_coordinator::group::requests::ExpireOffsets;

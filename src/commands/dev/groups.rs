@@ -5,8 +5,8 @@ use std::sync::Arc;
 
 use super::cluster::Cluster;
 use super::pending::Pending;
-use barnabas_api::faults::existing_partitions;
-use barnabas_api::faults::positions::{GroupMember, PartitionId};
+use barnabas_api_faults::existing_partitions;
+use barnabas_api_faults::positions::{GroupMember, PartitionId};
 use barnabas_base::re2::TopicRegex;
 use barnabas_coordinator::group::requests::{
     DescribeConsumerGroups, DescribeGroups, DescribeShareGroups, DescribeStreamsGroups,

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use super::cluster::Cluster;
 use super::pending::{Pending, retry};
-use barnabas_api::auto_creation::create_internal_topic;
+use barnabas_api_common::auto_creation::create_internal_topic;
 use barnabas_base::{NodeId, TopicPartition};
 use barnabas_controller::requests::{AlterReassignments, ElectLeaders, Election, Reassignment};
 use barnabas_metadata::image::topics::Partition;

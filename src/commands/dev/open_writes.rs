@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use super::cluster::Cluster;
 use super::pending::{Pending, retry};
-use barnabas_api::faults::reset::WRITES;
+use barnabas_api_faults::reset::WRITES;
 use barnabas_base::logging::info;
 use barnabas_coordinator::txn::records::{Transaction, TxnState};
 use barnabas_coordinator::txn::requests::{

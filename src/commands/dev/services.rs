@@ -6,7 +6,7 @@ use std::sync::Arc;
 use super::cluster::Cluster;
 use super::node::{DevNode, NotRunning};
 use super::pending::Pending;
-use barnabas_api::context::BrokerServices;
+use barnabas_api_common::context::BrokerServices;
 use barnabas_base::{NodeId, TopicId, TopicPartition};
 use barnabas_controller::Controller;
 use barnabas_coordinator::group::GroupMachine;

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use super::cluster::Cluster;
 use super::pending::Pending;
-use barnabas_api::context::BrokerServices;
+use barnabas_api_common::context::BrokerServices;
 use barnabas_base::{FastMap, NodeId, TopicPartition};
 use barnabas_coordinator::txn::records::{Transaction, TxnState};
 use barnabas_coordinator::txn::requests::{DescribeTransaction, ListTransactions};

@@ -64,7 +64,7 @@ private_requests! {
     VoterMessageRequest = 16962;
     /// A message to the schema registry of another broker, as `schema_registry/peers.rs` defines it.
     RegistryMessageRequest = 16963;
-    /// A task of the console of another broker, as `api/console/task.rs` defines it.
+    /// A task of the console of another broker, as `api/dispatch/console/task.rs` defines it.
     ConsoleMessageRequest = 16964;
     /// A step of the backup, as `backup/saving/messages.rs` defines it.
     BackupMessageRequest = 16965;

@@ -6,8 +6,8 @@ use std::sync::{Arc, OnceLock};
 
 use parking_lot::Mutex;
 
-use barnabas_api::context::BrokerServices;
-use barnabas_api::controller::ControllerServices;
+use barnabas_api_common::context::BrokerServices;
+use barnabas_api_common::controller::ControllerServices;
 use barnabas_base::NodeId;
 use barnabas_client::{ControllerRoute, NodeConnector};
 use barnabas_config::BrokerConfig;

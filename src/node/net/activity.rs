@@ -1,5 +1,5 @@
 //! What a broker records for the console: who is connected, and what was refused lately. Until
-//! [`Activity::start`], nothing is recorded. `api/activity` decides who may see what.
+//! [`Activity::start`], nothing is recorded. `api/common/activity` decides who may see what.
 
 use std::collections::VecDeque;
 use std::net::IpAddr;

@@ -7,7 +7,7 @@ use std::time::Duration;
 use super::fault::Fault;
 use super::parts::NodeParts;
 use super::preflight::has_partitions;
-use barnabas_api::context::BrokerServices;
+use barnabas_api_common::context::BrokerServices;
 use barnabas_backup::restoring::{claim_disks, load_at_start};
 use barnabas_backup::{Archive, Backup, Key};
 use barnabas_base::logging::warn;

@@ -18,9 +18,10 @@ use super::{
     assignments, authorization, backup, broker_services, console, disks, registration,
     security_hints, settings, tiered, unsupported,
 };
-use barnabas_api::context::BrokerServices;
-use barnabas_api::new_interceptor;
-use barnabas_api::{ApiDispatcher, activity};
+use barnabas_api_common::activity;
+use barnabas_api_common::context::BrokerServices;
+use barnabas_api_dispatch::ApiDispatcher;
+use barnabas_api_dispatch::new_interceptor;
 use barnabas_base::logging::error;
 use barnabas_client::ControllerRoute;
 use barnabas_coordinator::group_coordinator::GroupCoordinator;

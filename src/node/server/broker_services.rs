@@ -5,10 +5,10 @@ use std::sync::Arc;
 
 use super::parts::NodeParts;
 use super::publish::BrokerParts;
-use barnabas_api::auto_creation;
-use barnabas_api::context::BrokerServices;
-use barnabas_api::state::client_metrics::ClientMetrics;
-use barnabas_api::state::fetch_session::FetchSessionCache;
+use barnabas_api_common::auto_creation;
+use barnabas_api_common::context::BrokerServices;
+use barnabas_api_common::state::client_metrics::ClientMetrics;
+use barnabas_api_common::state::fetch_session::FetchSessionCache;
 use barnabas_client::{ControllerRoute, NodeConnector};
 use barnabas_coordinator::dead_letters::DeadLetterWriter;
 use barnabas_coordinator::group::MetadataView;

@@ -28,7 +28,7 @@ use tokio_util::sync::CancellationToken;
 use super::authentication::NodeSasl;
 use super::parts::NodeParts;
 use super::settings;
-use barnabas_api::controller::ActiveController;
+use barnabas_api_common::controller::ActiveController;
 use barnabas_authentication::tls::TlsListeners;
 use barnabas_base::Uuid;
 use barnabas_base::logging::{debug, info};

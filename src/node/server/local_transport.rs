@@ -2,7 +2,7 @@
 //! calls that the active controller executes.
 
 use barnabas_admin::{Sent, Transport, refused};
-use barnabas_api::LocalClient;
+use barnabas_api_common::LocalClient;
 use barnabas_client::{Callable, Target};
 
 pub(super) struct LocalTransport(pub(super) LocalClient);

@@ -24,7 +24,7 @@ use super::{
     authorization, controller, dirs, disks, preflight, registration, security_hints, settings,
     unusable_options,
 };
-use barnabas_api::stats::RequestStats;
+use barnabas_api_common::stats::RequestStats;
 use barnabas_authentication::tls::TlsListeners;
 use barnabas_base::NodeId;
 use barnabas_base::logging::{error, info, warn};

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use barnabas_api::text::config_refusal;
+use barnabas_api_common::text::config_refusal;
 use barnabas_config::alter::{self, BrokerTarget};
 use barnabas_config::client_metrics::is_plausible_pattern;
 use barnabas_config::key::{self, ConfigKey};

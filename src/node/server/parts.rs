@@ -8,11 +8,11 @@ use super::authentication::NodeSasl;
 use super::credentials::{MetadataCredentials, UsersOnDisk};
 use super::fault::Fault;
 use barnabas_admin::declared::resources::Topic;
-use barnabas_api::context::NodeServices;
-use barnabas_api::faults::RequestControls;
-use barnabas_api::state::advertised::AdvertisedAddresses;
-use barnabas_api::state::budgets::Budgets;
-use barnabas_api::stats::RequestStats;
+use barnabas_api_common::context::NodeServices;
+use barnabas_api_common::state::advertised::AdvertisedAddresses;
+use barnabas_api_common::state::budgets::Budgets;
+use barnabas_api_common::stats::RequestStats;
+use barnabas_api_faults::RequestControls;
 use barnabas_authentication::tls::TlsListeners;
 use barnabas_base::{LockId, NodeId, ProducerId, Uuid};
 use barnabas_config::login_listener::LoginListener;
@@ -103,7 +103,7 @@ impl NodeParts {
         listener_tasks: &Tasks,
     ) -> Arc<NodeServices> {
         Arc::new(NodeServices {
-            apis: barnabas_api::all_apis(),
+            apis: barnabas_api_dispatch::all_apis(),
             console_sessions: Default::default(),
             node_id: self.id,
             cluster_id: self.cluster_id.clone(),

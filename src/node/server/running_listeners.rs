@@ -8,7 +8,7 @@ use super::credentials::MetadataCredentials;
 use super::fault::Fault;
 use super::listeners::{OpenListener, OpenListeners};
 use super::parts::NodeParts;
-use barnabas_api::ApiDispatcher;
+use barnabas_api_dispatch::ApiDispatcher;
 use barnabas_authentication::added_listener::ListenerSecurity;
 use barnabas_authentication::tls::TlsListeners;
 use barnabas_base::logging::{error, info, warn};

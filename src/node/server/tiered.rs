@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use super::fault::Fault;
 use super::parts::NodeParts;
-use barnabas_api::auto_creation;
-use barnabas_api::context::BrokerServices;
+use barnabas_api_common::auto_creation;
+use barnabas_api_common::context::BrokerServices;
 use barnabas_base::TopicPartition;
 use barnabas_base::logging::warn;
 use barnabas_client::{ControllerRoute, NodeConnector};

@@ -1,5 +1,5 @@
 //! The way to the brokers on behalf of a user. The own broker executes a task directly, and the others
-//! get it over the listener between brokers (`api/console`).
+//! get it over the listener between brokers (`api/dispatch/console`).
 
 use std::borrow::Cow;
 use std::sync::atomic::{AtomicI32, Ordering};
@@ -10,8 +10,8 @@ use std::{fmt, io};
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 
-use barnabas_api::console::{self, Task};
-use barnabas_api::context::{BrokerServices, NodeServices};
+use barnabas_api_common::context::{BrokerServices, NodeServices};
+use barnabas_api_dispatch::console::{self, Task};
 use barnabas_base::NodeId;
 use barnabas_client::{ClientError, ClusterOptions, ControllerChannel, Relay, Security};
 use barnabas_coordinator::leaders::LeaderConnections;

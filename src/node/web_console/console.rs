@@ -13,7 +13,7 @@ use crate::context::{Context, Shared};
 use crate::controller::{self, Progress};
 use crate::failure::Failure;
 use crate::worker::Worker;
-use barnabas_api::context::NodeServices;
+use barnabas_api_common::context::NodeServices;
 use barnabas_client::{ConnectionPool, NodeConnector};
 use barnabas_coordinator::leaders::LeaderConnections;
 use barnabas_http::Logins;

@@ -8,7 +8,7 @@ use futures_util::stream::FuturesUnordered;
 use futures_util::{Stream, StreamExt};
 
 use crate::brokers::{Brokers, unavailable};
-use barnabas_api::console::Task;
+use barnabas_api_dispatch::console::Task;
 use barnabas_base::NodeId;
 use barnabas_config::SecurityProtocol;
 use barnabas_os::clock;

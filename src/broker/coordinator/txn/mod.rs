@@ -9,7 +9,7 @@
 //!
 //! The path of a transaction:
 //!
-//! 1. `api/transactions/verification.rs` has the coordinator add a partition before its first
+//! 1. `api/common/verification.rs` has the coordinator add a partition before its first
 //!    batch.
 //! 2. EndTxn makes `coordinator/txn` write a Prepare record.
 //! 3. `coordinator/markers.rs` writes a marker to each partition.

@@ -17,7 +17,7 @@
 //! 1. `admin/declared/file` checks the file.
 //! 2. `server/declared.rs` has `admin/declared/plan.rs` compare it with the metadata image.
 //! 3. `admin/declared/requests.rs` passes the changes to the admin client.
-//! 4. `server/local_transport.rs` and `api/local_client.rs` forward them like those of a client.
+//! 4. `server/local_transport.rs` and `api/common/local_client.rs` forward them like those of a client.
 //!    `admin_tools/apply` reads a cluster over sockets instead, and shares the rest.
 
 pub mod file;

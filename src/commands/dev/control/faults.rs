@@ -11,9 +11,9 @@ use super::json::Json;
 use super::nodes::broker_id;
 use super::route::{Id, Route};
 use crate::cluster::Cluster;
-use barnabas_api::faults::rule::{Disconnect, Effects, Rule, RuleError};
-use barnabas_api::faults::selection::Match;
-use barnabas_api::faults::table::{FaultId, FaultStatus};
+use barnabas_api_faults::rule::{Disconnect, Effects, Rule, RuleError};
+use barnabas_api_faults::selection::Match;
+use barnabas_api_faults::table::{FaultId, FaultStatus};
 use barnabas_base::logging::info;
 use barnabas_protocol::error::ErrorCode;
 

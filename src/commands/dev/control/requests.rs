@@ -14,9 +14,9 @@ use super::json::Json;
 use super::nodes::broker_id;
 use super::route::Route;
 use crate::cluster::Cluster;
-use barnabas_api::faults::journal::{Entry, Excerpt, Outcome};
-use barnabas_api::faults::selection::Match;
-use barnabas_api::faults::table::FaultId;
+use barnabas_api_faults::journal::{Entry, Excerpt, Outcome};
+use barnabas_api_faults::selection::Match;
+use barnabas_api_faults::table::FaultId;
 
 const DEFAULT_LIMIT: usize = 1000;
 

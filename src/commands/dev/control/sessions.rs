@@ -13,7 +13,7 @@ use super::route::Route;
 use crate::cluster::Cluster;
 use crate::groups::Group;
 use crate::pending::retry;
-use barnabas_api::faults::positions::GroupMember;
+use barnabas_api_faults::positions::GroupMember;
 use barnabas_coordinator::group::requests::EndSession;
 
 /// The time for a new coordinator to be elected and to load its partition.

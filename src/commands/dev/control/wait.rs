@@ -16,7 +16,7 @@ use super::route::Route;
 use crate::cluster::Cluster;
 use crate::pending::{Pending, retry};
 use crate::progress::{self, Consumed, HasRecords};
-use barnabas_api::faults::table::FaultId;
+use barnabas_api_faults::table::FaultId;
 use barnabas_http::ClientConnection;
 use barnabas_os::clock;
 

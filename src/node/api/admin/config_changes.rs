@@ -16,11 +16,11 @@ use kafka_protocol::messages::{
 use super::configs::authorize_options;
 use super::listener_checks::{check_listeners, refuse_at_controller};
 use super::loggers;
-use crate::admin::table::AdminApis;
-use crate::context::{NodeContext, RequestContext};
-use crate::controller::{ControllerContext, RequestOrigin};
-use crate::serve::{Refuse, Reply};
-use crate::text::{config_refusal, invalid_request, specific_error_message};
+use crate::table::AdminApis;
+use barnabas_api_common::context::{NodeContext, RequestContext};
+use barnabas_api_common::controller::{ControllerContext, RequestOrigin};
+use barnabas_api_common::serve::{Refuse, Reply};
+use barnabas_api_common::text::{config_refusal, invalid_request, specific_error_message};
 use barnabas_config::alter::{self, BrokerTarget, ConfigChange, ConfigOp, ResourceKind};
 use barnabas_config::describe::ConfigLayers;
 use barnabas_config::{BrokerConfig, ConfigError, OptionValues};

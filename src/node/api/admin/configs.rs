@@ -18,11 +18,11 @@ use kafka_protocol::messages::{
 use kafka_protocol::protocol::{Encodable, StrBytes};
 
 use super::loggers;
-use crate::admin::table::AdminApis;
-use crate::context::NodeContext;
-use crate::listing::Listing;
-use crate::serve::{Refuse, Reply};
-use crate::text::{error_message, invalid_request};
+use crate::table::AdminApis;
+use barnabas_api_common::context::NodeContext;
+use barnabas_api_common::listing::Listing;
+use barnabas_api_common::serve::{Refuse, Reply};
+use barnabas_api_common::text::{error_message, invalid_request};
 use barnabas_config::OptionValues;
 use barnabas_config::describe::{self, ConfigEntry};
 use barnabas_config::options::EffectiveOptions;

@@ -10,10 +10,12 @@ use kafka_protocol::messages::elect_leaders_request::TopicPartitions;
 use kafka_protocol::messages::elect_leaders_response::{PartitionResult, ReplicaElectionResult};
 use kafka_protocol::messages::{ElectLeadersRequest, ElectLeadersResponse};
 
-use crate::admin::table::AdminApis;
-use crate::controller::{ControllerContext, check_timeout};
-use crate::serve::{Refuse, Reply};
-use crate::text::{error_message, invalid_request, specific_error_message, topic_name};
+use crate::table::AdminApis;
+use barnabas_api_common::controller::{ControllerContext, check_timeout};
+use barnabas_api_common::serve::{Refuse, Reply};
+use barnabas_api_common::text::{
+    error_message, invalid_request, specific_error_message, topic_name,
+};
 use barnabas_controller::requests::{ElectLeaders, Election, PartitionResultsByName};
 use barnabas_os::clock;
 use barnabas_protocol::error::{ErrorCode, Refusal};

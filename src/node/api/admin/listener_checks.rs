@@ -3,8 +3,8 @@
 use std::io;
 use std::sync::Arc;
 
-use crate::context::NodeContext;
-use crate::text::{config_refusal, invalid_request};
+use barnabas_api_common::context::NodeContext;
+use barnabas_api_common::text::{config_refusal, invalid_request};
 use barnabas_authentication::added_listener::ListenerSecurity;
 use barnabas_config::{BrokerConfig, ConfigError, Endpoint, alter, listener_changes};
 use barnabas_metadata::image::configs::ResourceType;

@@ -18,11 +18,11 @@ use kafka_protocol::messages::{
     DescribeLogDirsResponse,
 };
 
-use crate::admin::table::AdminApis;
-use crate::context::RequestContext;
-use crate::errors::dir_move_error;
-use crate::serve::{Refuse, Reply};
-use crate::text::topic_name;
+use crate::table::AdminApis;
+use barnabas_api_common::context::RequestContext;
+use barnabas_api_common::errors::dir_move_error;
+use barnabas_api_common::serve::{Refuse, Reply};
+use barnabas_api_common::text::topic_name;
 use barnabas_base::{DirectoryId, TopicPartition};
 use barnabas_log::dirs::log_dir::LogDir;
 use barnabas_metadata::version::MetadataVersion;
@@ -243,7 +243,7 @@ mod tests {
     };
 
     use super::*;
-    use crate::text::to_str_bytes;
+    use barnabas_api_common::text::to_str_bytes;
 
     #[test]
     fn a_replica_that_is_named_twice_moves_to_the_last_directory() {

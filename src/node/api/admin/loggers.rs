@@ -11,9 +11,9 @@ use std::sync::LazyLock;
 
 use parking_lot::Mutex;
 
-use crate::context::NodeContext;
-use crate::serve::REQUEST_LOG_TARGET;
-use crate::text::invalid_request;
+use barnabas_api_common::context::NodeContext;
+use barnabas_api_common::serve::REQUEST_LOG_TARGET;
+use barnabas_api_common::text::invalid_request;
 use barnabas_config::describe::{ConfigEntry, ConfigSource};
 use barnabas_config::value::ConfigType;
 use barnabas_os::log_levels::{self, LogLevel};

@@ -17,10 +17,10 @@ use kafka_protocol::messages::{
     ListPartitionReassignmentsRequest, ListPartitionReassignmentsResponse,
 };
 
-use crate::admin::table::AdminApis;
-use crate::controller::{ControllerContext, check_timeout};
-use crate::serve::{Refuse, Reply};
-use crate::text::{specific_error_message, topic_name};
+use crate::table::AdminApis;
+use barnabas_api_common::controller::{ControllerContext, check_timeout};
+use barnabas_api_common::serve::{Refuse, Reply};
+use barnabas_api_common::text::{specific_error_message, topic_name};
 use barnabas_base::NodeId;
 use barnabas_controller::requests::{AlterReassignments, Reassignment};
 use barnabas_metadata::image::topics::{Partition, Topic};

@@ -15,11 +15,11 @@ use kafka_protocol::messages::delete_records_response::{
 use kafka_protocol::messages::{DeleteRecordsRequest, DeleteRecordsResponse};
 
 use super::configs::own_options;
-use crate::admin::table::AdminApis;
-use crate::context::RequestContext;
-use crate::errors::partition_error;
-use crate::serve::{Refuse, Reply};
-use crate::text::topic_name;
+use crate::table::AdminApis;
+use barnabas_api_common::context::RequestContext;
+use barnabas_api_common::errors::partition_error;
+use barnabas_api_common::serve::{Refuse, Reply};
+use barnabas_api_common::text::topic_name;
 use barnabas_config::{ConfigError, TopicConfig};
 use barnabas_metadata::image::configs::Resource;
 use barnabas_os::clock;

@@ -16,13 +16,13 @@ use super::{
     config_changes, configs, elections, log_dirs, reassignments, records, security, telemetry,
     topics,
 };
-use crate::declaration::apis;
-use crate::forward;
-use crate::refusals::refusals;
-use crate::text::error_message;
+use barnabas_api_common::apis;
+use barnabas_api_common::forward;
+use barnabas_api_common::refusals;
+use barnabas_api_common::text::error_message;
 
-/// The subject of these APIs; see [`crate::serve::Refuse`].
-pub(crate) enum AdminApis {}
+/// The subject of these APIs; see [`barnabas_api_common::serve::Refuse`].
+pub enum AdminApis {}
 
 apis! {
     AdminApis:

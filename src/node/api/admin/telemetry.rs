@@ -10,10 +10,10 @@ use kafka_protocol::messages::{
     PushTelemetryResponse,
 };
 
-use crate::context::RequestContext;
-use crate::serve::Reply;
-use crate::state::client_metrics::Origin;
-use crate::text::to_str_bytes;
+use barnabas_api_common::context::RequestContext;
+use barnabas_api_common::serve::Reply;
+use barnabas_api_common::state::client_metrics::Origin;
+use barnabas_api_common::text::to_str_bytes;
 use barnabas_base::Uuid;
 use barnabas_os::random;
 use barnabas_protocol::error::Refusal;

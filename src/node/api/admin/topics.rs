@@ -26,13 +26,15 @@ use kafka_protocol::messages::{
 };
 use kafka_protocol::protocol::StrBytes;
 
-use crate::admin::table::AdminApis;
-use crate::context::wait_until_applied;
-use crate::controller::{ControllerContext, RequestOrigin, check_timeout};
-use crate::serve::{Refuse, Reply};
-use crate::storing::ENTRY_BYTES;
-use crate::text::{error_message, invalid_request, specific_error_message, topic_name};
-use crate::throttle::throttle_time_ms;
+use crate::table::AdminApis;
+use barnabas_api_common::context::wait_until_applied;
+use barnabas_api_common::controller::{ControllerContext, RequestOrigin, check_timeout};
+use barnabas_api_common::serve::{Refuse, Reply};
+use barnabas_api_common::storing::ENTRY_BYTES;
+use barnabas_api_common::text::{
+    error_message, invalid_request, specific_error_message, topic_name,
+};
+use barnabas_api_common::throttle::throttle_time_ms;
 use barnabas_base::{NodeId, TopicId};
 use barnabas_config::describe;
 use barnabas_controller::requests::{

@@ -18,11 +18,11 @@ use kafka_protocol::messages::{
 };
 use kafka_protocol::protocol::StrBytes;
 
-use crate::cluster::table::ClusterApis;
-use crate::context::RequestContext;
-use crate::controller::{ControllerContext, RequestOrigin};
-use crate::serve::{Refuse, Reply};
-use crate::text::{error_message, to_str_bytes};
+use crate::table::ClusterApis;
+use barnabas_api_common::context::RequestContext;
+use barnabas_api_common::controller::{ControllerContext, RequestOrigin};
+use barnabas_api_common::serve::{Refuse, Reply};
+use barnabas_api_common::text::{error_message, to_str_bytes};
 use barnabas_base::NodeId;
 use barnabas_controller::requests::{FeatureUpdate, UnregisterBroker, UpdateFeatures, UpgradeType};
 use barnabas_metadata::names::CLUSTER_METADATA_TOPIC;

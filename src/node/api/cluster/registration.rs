@@ -12,10 +12,10 @@ use kafka_protocol::messages::{
     ControllerRegistrationResponse, UnregisterControllerRequest, UnregisterControllerResponse,
 };
 
-use crate::cluster::table::ClusterApis;
-use crate::controller::ControllerContext;
-use crate::serve::{Refuse, Reply};
-use crate::text::error_message;
+use crate::table::ClusterApis;
+use barnabas_api_common::controller::ControllerContext;
+use barnabas_api_common::serve::{Refuse, Reply};
+use barnabas_api_common::text::error_message;
 use barnabas_base::logging::warn;
 use barnabas_base::{DirectoryId, LockId, NodeId};
 use barnabas_controller::requests::{

@@ -2,10 +2,10 @@
 
 use std::sync::Arc;
 
-use crate::cluster::table::ClusterApis;
-use crate::context::RequestContext;
-use crate::private;
-use crate::serve::{Refuse, Reply};
+use crate::table::ClusterApis;
+use barnabas_api_common::context::RequestContext;
+use barnabas_api_common::private;
+use barnabas_api_common::serve::{Refuse, Reply};
 use barnabas_protocol::error::{ErrorCode, Refusal};
 use barnabas_protocol::private_apis::{PrivateResponse, RegistryMessageRequest};
 

@@ -11,8 +11,8 @@ use kafka_protocol::messages::{
     alter_partition_response as altered, assign_replicas_to_dirs_response as assigned,
 };
 
-use crate::controller::ControllerContext;
-use crate::serve::Reply;
+use barnabas_api_common::controller::ControllerContext;
+use barnabas_api_common::serve::Reply;
 use barnabas_base::{DirectoryId, LeaderEpoch, NodeId, PartitionEpoch, TopicId};
 use barnabas_controller::requests::{AlterPartition, AssignReplicas, NewIsr, PartitionState};
 use barnabas_protocol::error::{ErrorCode, Refusal};

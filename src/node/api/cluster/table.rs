@@ -8,16 +8,16 @@ use kafka_protocol::messages::{
 };
 
 use super::{backup, quorum, registration, registry, replica_changes, versions, voters};
-use crate::declaration::apis;
-use crate::refusals::refusals;
-use crate::text::error_message;
+use barnabas_api_common::apis;
+use barnabas_api_common::refusals;
+use barnabas_api_common::text::error_message;
 use barnabas_protocol::messages::broker_heartbeat::BrokerHeartbeatRequest;
 use barnabas_protocol::private_apis::{
     BackupMessageRequest, RegistryMessageRequest, RestoreRecordsRequest,
 };
 
-/// The subject of these APIs; see [`crate::serve::Refuse`].
-pub(crate) enum ClusterApis {}
+/// The subject of these APIs; see [`barnabas_api_common::serve::Refuse`].
+pub enum ClusterApis {}
 
 apis! {
     ClusterApis:

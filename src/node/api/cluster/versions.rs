@@ -14,12 +14,12 @@ use kafka_protocol::messages::api_versions_response::{
 use kafka_protocol::messages::{ApiVersionsRequest, ApiVersionsResponse};
 use kafka_protocol::protocol::StrBytes;
 
-use crate::cluster::table::ClusterApis;
-use crate::context::NodeContext;
-use crate::definition::Api;
-use crate::serve::{Refuse, Reply};
-use crate::state::client_metrics::cut_property;
-use crate::text::to_str_bytes;
+use crate::table::ClusterApis;
+use barnabas_api_common::context::NodeContext;
+use barnabas_api_common::definition::Api;
+use barnabas_api_common::serve::{Refuse, Reply};
+use barnabas_api_common::state::client_metrics::cut_property;
+use barnabas_api_common::text::to_str_bytes;
 use barnabas_base::NodeId;
 use barnabas_base::logging::info;
 use barnabas_metadata::image::features::KRAFT_VERSION;
@@ -129,7 +129,7 @@ fn check_receiver(ctx: &NodeContext, request: &ApiVersionsRequest) -> Result<(),
 }
 
 /// The response, in version 0, to an ApiVersions request of an unsupported version.
-pub(crate) fn unsupported_version_response(api_versions: &Api) -> ApiVersionsResponse {
+pub fn unsupported_version_response(api_versions: &Api) -> ApiVersionsResponse {
     ApiVersionsResponse::default()
         .with_error_code(ErrorCode::UnsupportedVersion.code())
         .with_api_keys(vec![to_api_version(api_versions)])

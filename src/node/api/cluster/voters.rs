@@ -11,11 +11,11 @@ use kafka_protocol::messages::{
 };
 use kafka_protocol::protocol::StrBytes;
 
-use crate::cluster::table::ClusterApis;
-use crate::context::RequestContext;
-use crate::controller::{ControllerContext, RequestOrigin};
-use crate::serve::{Refuse, Reply};
-use crate::text::error_message;
+use crate::table::ClusterApis;
+use barnabas_api_common::context::RequestContext;
+use barnabas_api_common::controller::{ControllerContext, RequestOrigin};
+use barnabas_api_common::serve::{Refuse, Reply};
+use barnabas_api_common::text::error_message;
 use barnabas_base::NodeId;
 use barnabas_controller::requests::WriteRecords;
 use barnabas_protocol::error::{ErrorCode, Refusal};

@@ -15,9 +15,9 @@ use kafka_protocol::messages::{
 };
 
 use super::{groups, transactions};
-use crate::declaration::apis;
-use crate::refusals::refusals;
-use crate::text::{error_message, specific_error_message};
+use barnabas_api_common::apis;
+use barnabas_api_common::refusals;
+use barnabas_api_common::text::{error_message, specific_error_message};
 use barnabas_coordinator::share_state::{
     DeleteState, InitializeState, ReadState, ReadSummary, WriteState,
 };
@@ -25,8 +25,8 @@ use barnabas_protocol::messages::streams_describe::StreamsGroupDescribeRequest;
 use barnabas_protocol::messages::streams_heartbeat::StreamsGroupHeartbeatRequest;
 use barnabas_protocol::messages::txn_markers::WriteTxnMarkersRequest;
 
-/// The subject of these APIs; see [`crate::serve::Refuse`].
-pub(crate) enum CoordinatorApis {}
+/// The subject of these APIs; see [`barnabas_api_common::serve::Refuse`].
+pub enum CoordinatorApis {}
 
 apis! {
     CoordinatorApis:

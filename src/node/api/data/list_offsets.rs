@@ -23,10 +23,10 @@ use kafka_protocol::messages::{
     OffsetForLeaderEpochResponse,
 };
 
-use crate::context::RequestContext;
-use crate::data::table::DataApis;
-use crate::errors::partition_error;
-use crate::serve::{Refuse, Reply};
+use crate::table::DataApis;
+use barnabas_api_common::context::RequestContext;
+use barnabas_api_common::errors::partition_error;
+use barnabas_api_common::serve::{Refuse, Reply};
 use barnabas_base::LeaderEpoch;
 use barnabas_log::leader_epochs::EpochEnd;
 use barnabas_os::clock;

@@ -22,13 +22,13 @@ use kafka_protocol::messages::{
 };
 use kafka_protocol::protocol::StrBytes;
 
-use crate::auto_creation;
-use crate::context::{NodeAddress, NodeContext, RequestContext};
-use crate::data::table::DataApis;
-use crate::listing::Listing;
-use crate::serve::{Refuse, Reply};
-use crate::state::reachability;
-use crate::text::{to_str_bytes, topic_name};
+use crate::table::DataApis;
+use barnabas_api_common::auto_creation;
+use barnabas_api_common::context::{NodeAddress, NodeContext, RequestContext};
+use barnabas_api_common::listing::Listing;
+use barnabas_api_common::serve::{Refuse, Reply};
+use barnabas_api_common::state::reachability;
+use barnabas_api_common::text::{to_str_bytes, topic_name};
 use barnabas_base::{NodeId, TopicId};
 use barnabas_metadata::image::topics::{Partition, Topic};
 use barnabas_metadata::names;

@@ -22,10 +22,10 @@ use kafka_protocol::messages::{
 use kafka_protocol::protocol::buf::ByteBuf;
 use kafka_protocol::protocol::{Decodable, StrBytes};
 
-use crate::controller::ControllerContext;
-use crate::data::table::DataApis;
-use crate::private;
-use crate::serve::{Refuse, Reply};
+use crate::table::DataApis;
+use barnabas_api_common::controller::ControllerContext;
+use barnabas_api_common::private;
+use barnabas_api_common::serve::{Refuse, Reply};
 use barnabas_base::logging::error;
 use barnabas_base::{DirectoryId, NodeId, Uuid};
 use barnabas_metadata::names::CLUSTER_METADATA_TOPIC;

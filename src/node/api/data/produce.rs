@@ -17,10 +17,10 @@ use super::produce_order;
 use super::produce_outcomes::{
     AppendedBatch, Outcomes, PartitionFailure, carries_topic_ids, failure_response, own_result,
 };
-use crate::context::RequestContext;
-use crate::data::table::DataApis;
-use crate::serve::{Refuse, Reply};
-use crate::verification::{ProducerProtocol, WritingTransaction, producer_epoch};
+use crate::table::DataApis;
+use barnabas_api_common::context::RequestContext;
+use barnabas_api_common::serve::{Refuse, Reply};
+use barnabas_api_common::verification::{ProducerProtocol, WritingTransaction, producer_epoch};
 use barnabas_base::{FastMap, TopicId};
 use barnabas_config::share::{ACCEPTS_DEAD_LETTERS, DEAD_LETTER_CLIENT_SUFFIX, is_true};
 use barnabas_log::producers::{PRODUCER_BYTES, TransactionVerification};
@@ -72,7 +72,7 @@ impl Refuse<DataApis> for ProduceRequest {
 }
 
 /// Appends records to partitions. The response is sent once they are as durable as `acks` demands.
-pub(crate) async fn produce(
+pub async fn produce(
     ctx: RequestContext,
     request: Arc<ProduceRequest>,
 ) -> Result<Reply<ProduceResponseFrame>, Refusal> {
@@ -111,7 +111,7 @@ pub(crate) async fn produce(
 }
 
 /// Records that an injected fault has refused all batches of a request.
-pub(crate) fn record_refusal(ctx: &RequestContext, request: &ProduceRequest, code: ErrorCode) {
+pub fn record_refusal(ctx: &RequestContext, request: &ProduceRequest, code: ErrorCode) {
     for topic in &request.topic_data {
         for data in &topic.partition_data {
             record_result(ctx, topic, find_topic(ctx, topic), data, code);

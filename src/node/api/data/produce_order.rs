@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use parking_lot::MutexGuard;
 
-use crate::context::RequestContext;
+use barnabas_api_common::context::RequestContext;
 use barnabas_log::validator;
 use barnabas_metadata::image::topics::Topic;
 use barnabas_os::clock;

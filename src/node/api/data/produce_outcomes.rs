@@ -12,12 +12,12 @@ use kafka_protocol::messages::{BrokerId, ProduceResponse};
 use kafka_protocol::protocol::StrBytes;
 
 use super::traffic;
-use crate::activity::RequestWatcher;
-use crate::context::RequestContext;
-use crate::errors::partition_error;
-use crate::response_errors::ResponseErrors;
-use crate::serve::Reply;
-use crate::text::{to_str_bytes, topic_name};
+use barnabas_api_common::activity::RequestWatcher;
+use barnabas_api_common::context::RequestContext;
+use barnabas_api_common::errors::partition_error;
+use barnabas_api_common::response_errors::ResponseErrors;
+use barnabas_api_common::serve::Reply;
+use barnabas_api_common::text::{to_str_bytes, topic_name};
 use barnabas_base::{LeaderEpoch, TopicId};
 use barnabas_log::log::LogAppendInfo;
 use barnabas_log::refusal::rejected_batch;

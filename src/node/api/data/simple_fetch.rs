@@ -8,8 +8,8 @@ use super::fetch::client::consumer_isolation;
 use super::fetch::rack::may_be_redirected;
 use super::simple_requests::find_permitted_partition;
 use super::traffic;
-use crate::context::RequestContext;
-use crate::serve::{Execution, RequestFacts};
+use barnabas_api_common::context::RequestContext;
+use barnabas_api_common::serve::{Execution, RequestFacts};
 use barnabas_log::read::{LogSlice, LookupResult, ReadRange};
 use barnabas_net::Replies;
 use barnabas_os::clock;
@@ -20,7 +20,7 @@ use barnabas_replica::partition::{LogOffsetSnapshot, Partition};
 use barnabas_security::acl::{Operation, Resource};
 
 /// Executes the request if it can be answered at once, and returns the bytes of its frame.
-pub(crate) fn fetch_immediately(
+pub fn fetch_immediately(
     ctx: &RequestContext,
     request: &SimpleFetch<'_>,
     replies: Replies<'_>,

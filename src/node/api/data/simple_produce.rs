@@ -9,9 +9,9 @@ use kafka_protocol::messages::produce_response::TopicProduceResponse;
 use super::produce_outcomes::{AppendedBatch, Outcomes, own_result};
 use super::simple_requests::find_permitted_partition;
 use super::{produce, produce_order};
-use crate::context::RequestContext;
-use crate::serve::{Execution, RequestFacts};
-use crate::text::topic_name;
+use barnabas_api_common::context::RequestContext;
+use barnabas_api_common::serve::{Execution, RequestFacts};
+use barnabas_api_common::text::topic_name;
 use barnabas_log::validator;
 use barnabas_net::Replies;
 use barnabas_os::clock;
@@ -21,7 +21,7 @@ use barnabas_protocol::simple_produce::{PRODUCE_KEY, ProduceTarget, SimpleProduc
 use barnabas_security::acl::{Operation, Resource};
 
 /// Executes some of the leading `requests`, and returns the bytes of their frames.
-pub(crate) fn produce_immediately<'a>(
+pub fn produce_immediately<'a>(
     ctx: &RequestContext,
     target: &ProduceTarget<'_>,
     requests: impl Iterator<Item = SimpleProduce<'a>>,

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use crate::context::RequestContext;
+use barnabas_api_common::context::RequestContext;
 use barnabas_base::TopicId;
 use barnabas_metadata::image::topics::Topic;
 use barnabas_protocol::simple_fields::RequestedTopic;

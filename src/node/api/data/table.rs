@@ -6,15 +6,15 @@ use kafka_protocol::messages::{
 };
 
 use super::{fetch, list_offsets, metadata, metadata_log, produce, share};
-use crate::declaration::apis;
-use crate::refusals::refusals;
-use crate::text::error_message;
+use barnabas_api_common::apis;
+use barnabas_api_common::refusals;
+use barnabas_api_common::text::error_message;
 use barnabas_protocol::messages::share_acknowledge::ShareAcknowledgeRequest;
 use barnabas_protocol::messages::share_fetch::ShareFetchRequest;
 use barnabas_protocol::private_apis::VoterMessageRequest;
 
-/// The subject of these APIs; see [`crate::serve::Refuse`].
-pub(crate) enum DataApis {}
+/// The subject of these APIs; see [`barnabas_api_common::serve::Refuse`].
+pub enum DataApis {}
 
 // ApiVersions reports Produce from version 0, because librdkafka infers other capabilities of a
 // broker from the lowest version of Produce (KAFKA-18659).

@@ -10,15 +10,15 @@ use futures_util::future::BoxFuture;
 
 use super::injection::{Amend, Failure, Injectable, Injection};
 use super::selection::{Part, PartKinds};
-use crate::boxed_response::BoxedResponse;
-use crate::context::RequestContext;
-use crate::serve::Reply;
+use barnabas_api_common::boxed_response::BoxedResponse;
+use barnabas_api_common::context::RequestContext;
+use barnabas_api_common::serve::Reply;
 use barnabas_protocol::error::ErrorCode;
 
 /// What injected faults need of an API.
 #[derive(Clone, Copy)]
-pub(crate) struct ClientApi {
-    pub(crate) parts: PartKinds,
+pub struct ClientApi {
+    pub parts: PartKinds,
     /// Returns `None` for a malformed body.
     pub(crate) decode: fn(&Bytes, i16) -> Option<Box<dyn AnyRequest>>,
 }

@@ -10,9 +10,9 @@ use super::injection::{
 };
 use super::selection::Field::{self, Group, Partition, Topic};
 use super::selection::{Part, PartKinds};
-use crate::context::RequestContext;
-use crate::data::produce;
-use crate::serve::Refuse;
+use barnabas_api_common::context::RequestContext;
+use barnabas_api_common::serve::Refuse;
+use barnabas_api_data::produce;
 use barnabas_metadata::image::configs::ResourceType;
 use barnabas_protocol::error::ErrorCode;
 use barnabas_protocol::messages::streams_describe::StreamsGroupDescribeRequest;

@@ -28,10 +28,10 @@ use kafka_protocol::protocol::Request;
 
 use super::any_api::{ClientApi, decode};
 use super::injection::{ClientRequest, Injectable};
-use crate::admin::table::AdminApis;
-use crate::cluster::table::ClusterApis;
-use crate::coordinators::table::CoordinatorApis;
-use crate::data::table::DataApis;
+use barnabas_api_admin::table::AdminApis;
+use barnabas_api_cluster::table::ClusterApis;
+use barnabas_api_coordinators::table::CoordinatorApis;
+use barnabas_api_data::table::DataApis;
 use barnabas_protocol::messages::share_acknowledge::ShareAcknowledgeRequest;
 use barnabas_protocol::messages::share_fetch::ShareFetchRequest;
 use barnabas_protocol::messages::streams_describe::StreamsGroupDescribeRequest;
@@ -44,7 +44,7 @@ macro_rules! client_apis {
         })+)+
 
         /// Returns what injected faults need of an API; `None` if the API is exempt from them.
-        pub(crate) fn client_api(key: i16) -> Option<ClientApi> {
+        pub fn client_api(key: i16) -> Option<ClientApi> {
             match key {
                 $($($request::KEY => Some(ClientApi {
                     parts: $request::PARTS,

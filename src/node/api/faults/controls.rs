@@ -17,7 +17,7 @@ pub struct RequestControls {
 }
 
 impl RequestControls {
-    pub(crate) fn new(apis: ApiCatalog) -> Self {
+    pub fn new(apis: ApiCatalog) -> Self {
         Self {
             faults: FaultTable::new(apis.clone()),
             journal: Journal::new(apis),
@@ -34,7 +34,7 @@ impl RequestControls {
 }
 
 /// What one broker needs to intercept the requests of its clients.
-pub(crate) struct BrokerControls {
-    pub(crate) requests: Arc<RequestControls>,
-    pub(crate) connections: Arc<Connections>,
+pub struct BrokerControls {
+    pub requests: Arc<RequestControls>,
+    pub connections: Arc<Connections>,
 }

@@ -12,11 +12,13 @@ use kafka_protocol::messages::fetch_response::{FetchableTopicResponse, Partition
 use super::injection::{Failure, Injectable, Injection, Keep, retain_partitions, topic_part};
 use super::selection::Field::{Partition, Topic};
 use super::selection::{Part, PartKinds};
-use crate::context::RequestContext;
-use crate::serve::Refuse;
-use crate::state::fetch_session::NO_SESSION;
-use crate::state::fetch_session::requested::{RequestedKey, RequestedPartition, TopicKey};
-use crate::text::topic_name;
+use barnabas_api_common::context::RequestContext;
+use barnabas_api_common::serve::Refuse;
+use barnabas_api_common::state::fetch_session::NO_SESSION;
+use barnabas_api_common::state::fetch_session::requested::{
+    RequestedKey, RequestedPartition, TopicKey,
+};
+use barnabas_api_common::text::topic_name;
 use barnabas_base::TopicId;
 use barnabas_protocol::error::ErrorCode;
 use barnabas_protocol::fetch::FetchResponseFrame;

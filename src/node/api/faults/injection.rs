@@ -5,10 +5,10 @@ use std::collections::HashMap;
 use std::hash::Hash;
 
 use super::selection::{Match, Part, PartKinds};
-use crate::boxed_response::Response;
-use crate::context::RequestContext;
-use crate::response_errors::ResponseErrors;
-use crate::serve::BrokerRequest;
+use barnabas_api_common::boxed_response::Response;
+use barnabas_api_common::context::RequestContext;
+use barnabas_api_common::response_errors::ResponseErrors;
+use barnabas_api_common::serve::BrokerRequest;
 use barnabas_base::TopicId;
 use barnabas_protocol::error::{ErrorCode, Refusal};
 

@@ -21,17 +21,17 @@ use super::observe::Awaited;
 use super::rule::{Disconnect, Effects};
 use super::selection::RequestOutline;
 use super::table::{FaultId, Hit};
-use crate::boxed_response::BoxedResponse;
-use crate::context::RequestContext;
-use crate::response_errors::ResponseErrors;
-use crate::serve::{Execution, ReceivedRequest, Reply, ReplyFuture};
-use crate::throttle::ThrottledResponse;
+use barnabas_api_common::boxed_response::BoxedResponse;
+use barnabas_api_common::context::RequestContext;
+use barnabas_api_common::response_errors::ResponseErrors;
+use barnabas_api_common::serve::{Execution, ReceivedRequest, Reply, ReplyFuture};
+use barnabas_api_common::throttle::ThrottledResponse;
 use barnabas_os::clock;
 use barnabas_os::per_worker::WorkerRef;
 use barnabas_protocol::error::ErrorCode;
 
 /// Passes a request to `exempt` if it is malformed or fetches for a follower.
-pub(crate) fn intercept(
+pub fn intercept(
     controls: &Arc<BrokerControls>,
     api: ClientApi,
     ctx: RequestContext,

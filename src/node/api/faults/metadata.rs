@@ -11,8 +11,8 @@ use kafka_protocol::messages::{
 use super::injection::{Failure, Injectable, Injection, Keep, topic_part};
 use super::selection::Field::{Partition, Topic};
 use super::selection::{Part, PartKinds};
-use crate::context::RequestContext;
-use crate::serve::Refuse;
+use barnabas_api_common::context::RequestContext;
+use barnabas_api_common::serve::Refuse;
 use barnabas_protocol::error::ErrorCode;
 
 /// The first version with an error for the whole response, which only REBOOTSTRAP_REQUIRED uses.

@@ -12,7 +12,7 @@ use kafka_protocol::messages::{
 
 use super::positions::{Connection, GroupMember, PartitionId, Positions};
 use super::selection::Part;
-use crate::context::RequestContext;
+use barnabas_api_common::context::RequestContext;
 use barnabas_base::TopicId;
 use barnabas_metadata::image::MetadataImage;
 use barnabas_protocol::subscription::{Assignment, NamedPartitions, Subscription};

@@ -16,8 +16,8 @@ use super::injection::{
 };
 use super::selection::Field::{Group, Partition, Topic};
 use super::selection::{Part, PartKinds};
-use crate::context::RequestContext;
-use crate::serve::Refuse;
+use barnabas_api_common::context::RequestContext;
+use barnabas_api_common::serve::Refuse;
 
 impl Injectable for OffsetFetchRequest {
     const PARTS: PartKinds = &[&[Group, Topic, Partition]];

@@ -11,8 +11,8 @@ use parking_lot::Mutex;
 use tokio::sync::watch;
 
 use super::selection::RequestOutline;
-use crate::boxed_response::BoxedResponse;
-use crate::state::cleared::ClearedRecords;
+use barnabas_api_common::boxed_response::BoxedResponse;
+use barnabas_api_common::state::cleared::ClearedRecords;
 use barnabas_metadata::image::MetadataImage;
 use barnabas_protocol::fetch::FetchResponseFrame;
 use barnabas_protocol::share_fetch_frame::ShareFetchFrame;

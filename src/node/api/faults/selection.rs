@@ -69,7 +69,7 @@ impl Part {
 
 /// A field of [`Part`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Field {
+pub enum Field {
     Topic,
     Partition,
     Group,
@@ -162,10 +162,10 @@ pub enum MatchError {
 
 /// The names of all APIs, with the parts of those that clients send.
 #[derive(Clone)]
-pub(crate) struct ApiCatalog(Arc<[(&'static str, Option<PartKinds>)]>);
+pub struct ApiCatalog(Arc<[(&'static str, Option<PartKinds>)]>);
 
 impl ApiCatalog {
-    pub(crate) fn new(apis: impl IntoIterator<Item = (&'static str, Option<PartKinds>)>) -> Self {
+    pub fn new(apis: impl IntoIterator<Item = (&'static str, Option<PartKinds>)>) -> Self {
         Self(apis.into_iter().collect())
     }
 

@@ -10,8 +10,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::injection::{Failure, Injectable, Injection, Keep, merge_topics, topic_part};
 use super::selection::Field::{Group, Partition, Topic};
 use super::selection::{Part, PartKinds};
-use crate::context::RequestContext;
-use crate::serve::Refuse;
+use barnabas_api_common::context::RequestContext;
+use barnabas_api_common::serve::Refuse;
 use barnabas_base::{LeaderEpoch, NodeId};
 use barnabas_protocol::error::ErrorCode;
 use barnabas_protocol::messages::share_acknowledge::{

@@ -16,9 +16,9 @@ use super::injection::{
 };
 use super::selection::Field::{Group, Partition, Topic};
 use super::selection::{Part, PartKinds};
-use crate::context::RequestContext;
-use crate::serve::Refuse;
-use crate::text::error_message;
+use barnabas_api_common::context::RequestContext;
+use barnabas_api_common::serve::Refuse;
+use barnabas_api_common::text::error_message;
 
 impl Injectable for DescribeShareGroupOffsetsRequest {
     const PARTS: PartKinds = &[&[Group]];

@@ -1,8 +1,8 @@
 use futures_util::FutureExt;
 
 use super::*;
-use crate::faults::rule::{Disconnect, Effects};
-use crate::faults::selection::{Field, Match, Part, PartKinds};
+use crate::rule::{Disconnect, Effects};
+use crate::selection::{Field, Match, Part, PartKinds};
 use barnabas_base::NodeId;
 
 fn table() -> FaultTable {

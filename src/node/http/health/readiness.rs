@@ -13,7 +13,7 @@ use tokio::sync::Semaphore;
 use super::answer::{Answer, Question};
 use super::catch_up::CatchUp;
 use crate::view::NodeView;
-use barnabas_api::context::BrokerServices;
+use barnabas_api_common::context::BrokerServices;
 use barnabas_log::dirs::LogDirs;
 use barnabas_os::disk::Disk;
 use barnabas_os::disk_watch::DiskState;

@@ -8,7 +8,7 @@ use std::time::Instant;
 use super::busiest::{Candidate, Ranking};
 use super::exposition::{Exposition, LabelValue};
 use super::table::{Kind, Metric};
-use barnabas_api::state::client_metrics::{ClientMetrics, InstanceSeries};
+use barnabas_api_common::state::client_metrics::{ClientMetrics, InstanceSeries};
 use barnabas_protocol::otlp::MetricKind;
 use barnabas_security::client_traffic::{ClientName, ConnectedClients};
 
@@ -143,7 +143,7 @@ fn write_series(
 mod tests {
     use super::{group_by, in_turns};
     use crate::metrics::table::METRICS;
-    use barnabas_api::state::client_metrics::series::NAME_PREFIX;
+    use barnabas_api_common::state::client_metrics::series::NAME_PREFIX;
 
     #[test]
     fn groups_take_turns_in_the_order_of_their_first_items() {

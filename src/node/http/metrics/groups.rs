@@ -13,7 +13,7 @@ use super::exposition::{Exposition, LabelValue, Sample};
 use super::lag::{Lag, LagHistory, Lags};
 use super::share_groups::read_start_offsets;
 use super::table::Metric;
-use barnabas_api::context::BrokerServices;
+use barnabas_api_common::context::BrokerServices;
 use barnabas_base::TopicPartition;
 use barnabas_coordinator::group::requests::GroupSummary;
 

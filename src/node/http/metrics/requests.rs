@@ -8,7 +8,7 @@ use super::busiest::{Candidate, Ranking};
 use super::exposition::{Exposition, LabelValue, Sample};
 use super::recent::Readings;
 use super::table::Metric;
-use barnabas_api::stats::RequestStats;
+use barnabas_api_common::stats::RequestStats;
 use barnabas_authentication::tls::TlsListeners;
 use barnabas_net::stats::ListenerStats;
 use barnabas_os::clock;

@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use barnabas_api::context::BrokerServices;
+use barnabas_api_common::context::BrokerServices;
 use barnabas_coordinator::group::requests::{GroupSummary, PartitionOffset, TopicOffsets};
 use barnabas_coordinator::share_progress::{self, Progress};
 use barnabas_os::clock;

@@ -2,7 +2,7 @@
 
 use super::exposition::Exposition;
 use super::table::Metric;
-use barnabas_api::context::BrokerServices;
+use barnabas_api_common::context::BrokerServices;
 use barnabas_metadata::names::SHARE_GROUP_STATE_TOPIC;
 
 pub(super) fn collect(out: &mut Exposition, broker: &BrokerServices) {

@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use crate::context::Context;
 use crate::failure::Answer;
 use crate::values::Nothing;
-use barnabas_api::console::Task;
+use barnabas_api_dispatch::console::Task;
 
 pub(super) async fn clients(ctx: &Context, _: Nothing) -> Answer {
     Ok(gather(ctx, &Task::Clients, "clients").await)

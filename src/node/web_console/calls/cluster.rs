@@ -11,7 +11,7 @@ use crate::values::Nothing;
 use barnabas_admin::configs;
 use barnabas_admin::sampling::sample::{BrokerState, Partition, Sample};
 use barnabas_admin::sampling::sampler::GroupScope;
-use barnabas_api::console::Task;
+use barnabas_api_dispatch::console::Task;
 use barnabas_base::NodeId;
 use barnabas_config::listeners::HttpAddress;
 use barnabas_os::clock;

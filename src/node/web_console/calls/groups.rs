@@ -13,7 +13,7 @@ use barnabas_admin::sampling::lag::{LagSum, LagSums};
 use barnabas_admin::sampling::sample::{Positions, Sample};
 use barnabas_admin::sampling::sampler::GroupScope;
 use barnabas_admin::{Admin, Attempts};
-use barnabas_api::console::Task;
+use barnabas_api_dispatch::console::Task;
 use barnabas_base::NodeId;
 use barnabas_client::{ClientError, Target};
 use barnabas_metadata::names::GROUP_METADATA_TOPIC;

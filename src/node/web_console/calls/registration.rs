@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use super::schemas::{ask, find_registry, get_schema};
 use crate::context::Context;
 use crate::failure::{Answer, Failure};
-use barnabas_api::console::Task;
+use barnabas_api_dispatch::console::Task;
 use barnabas_base::NodeId;
 use barnabas_record_text::lookup::{subject_path, with_references};
 use barnabas_schemas::json::Json;

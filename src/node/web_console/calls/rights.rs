@@ -9,7 +9,7 @@ use serde_json::json;
 use crate::context::Context;
 use crate::failure::{Answer, Failure};
 use crate::values::with_list;
-use barnabas_api::console::Permissions;
+use barnabas_api_dispatch::console::Permissions;
 use barnabas_protocol::error::ErrorCode;
 use barnabas_security::acl::{
     CLUSTER_NAME, Operation, PatternType, Resource, ResourceType, WILDCARD,

@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 use crate::context::Context;
 use crate::failure::{Answer, Failure};
 use crate::values::Nothing;
-use barnabas_api::console::Task;
+use barnabas_api_dispatch::console::Task;
 use barnabas_base::NodeId;
 use barnabas_record_text::encoder::SchemaChoice;
 use barnabas_record_text::lookup::Found;

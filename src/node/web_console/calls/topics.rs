@@ -13,7 +13,7 @@ use crate::values::{Exact, Nothing, with_list};
 use barnabas_admin::configs::{self, Entry, Keys, own_source};
 use barnabas_admin::sampling::sample::{Offsets, Topic};
 use barnabas_admin::sampling::sampler::GroupScope;
-use barnabas_api::console::Task;
+use barnabas_api_dispatch::console::Task;
 use barnabas_base::Uuid;
 use barnabas_protocol::error::ErrorCode;
 use barnabas_security::acl::{Operation, Resource};

@@ -9,7 +9,7 @@
 //!
 //! The path of a new member:
 //!
-//! 1. `api/groups/share.rs` takes the request.
+//! 1. `api/coordinators/groups/share.rs` takes the request.
 //! 2. `coordinator/group/share/heartbeat.rs` marks the partitions without a state.
 //! 3. `coordinator/share_changes.rs` has the share coordinator create the states.
 //! 4. `coordinator/group/share/states.rs` stores the result.

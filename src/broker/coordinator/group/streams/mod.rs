@@ -15,9 +15,9 @@
 //!
 //! The path of a new member:
 //!
-//! 1. `api/groups/streams.rs` takes the request.
+//! 1. `api/coordinators/groups/streams.rs` takes the request.
 //! 2. `coordinator/group/streams/topics.rs` derives the internal topics from the topology.
-//! 3. `api/groups/streams_topics.rs` creates the missing ones after the response.
+//! 3. `api/coordinators/groups/streams_topics.rs` creates the missing ones after the response.
 //! 4. A later heartbeat finds them, `assign.rs` computes the target assignment, and `reconcile.rs`
 //!    moves each member to it.
 

@@ -18,12 +18,12 @@ use kafka_protocol::messages::{
 };
 use kafka_protocol::protocol::Request;
 
-use crate::admin::table::AdminApis;
-use crate::context::{NodeContext, RequestContext};
-use crate::controller::ControllerContext;
-use crate::forward;
-use crate::serve::{Refuse, Reply};
-use crate::text::{invalid_request, specific_error_message, to_str_bytes};
+use crate::table::AdminApis;
+use barnabas_api_common::context::{NodeContext, RequestContext};
+use barnabas_api_common::controller::ControllerContext;
+use barnabas_api_common::forward;
+use barnabas_api_common::serve::{Refuse, Reply};
+use barnabas_api_common::text::{invalid_request, specific_error_message, to_str_bytes};
 use barnabas_base::logging::warn;
 use barnabas_controller::requests::{CreateAcls, DeleteAcls};
 use barnabas_os::log_limit::LogLimit;

@@ -14,11 +14,13 @@ use kafka_protocol::messages::{
     DescribeClientQuotasResponse,
 };
 
-use crate::admin::table::AdminApis;
-use crate::context::RequestContext;
-use crate::controller::ControllerContext;
-use crate::serve::{Refuse, Reply};
-use crate::text::{error_message, invalid_request, specific_error_message, to_str_bytes};
+use crate::table::AdminApis;
+use barnabas_api_common::context::RequestContext;
+use barnabas_api_common::controller::ControllerContext;
+use barnabas_api_common::serve::{Refuse, Reply};
+use barnabas_api_common::text::{
+    error_message, invalid_request, specific_error_message, to_str_bytes,
+};
 use barnabas_controller::requests::{AlterClientQuotas, QuotaAlteration};
 use barnabas_metadata::image::quotas::QuotaEntity;
 use barnabas_os::net;

@@ -10,8 +10,8 @@ use kafka_protocol::messages::{
     SaslAuthenticateRequest, SaslAuthenticateResponse, SaslHandshakeRequest, SaslHandshakeResponse,
 };
 
-use crate::context::NodeContext;
-use crate::serve::Reply;
+use barnabas_api_common::context::NodeContext;
+use barnabas_api_common::serve::Reply;
 use barnabas_protocol::error::{ErrorCode, Refusal};
 
 /// Refuses to choose a SASL mechanism outside of a login.

@@ -15,11 +15,11 @@ use kafka_protocol::messages::{
     DescribeUserScramCredentialsRequest, DescribeUserScramCredentialsResponse,
 };
 
-use crate::admin::table::AdminApis;
-use crate::context::NodeContext;
-use crate::controller::ControllerContext;
-use crate::serve::{Refuse, Reply};
-use crate::text::{error_message, specific_error_message, to_str_bytes};
+use crate::table::AdminApis;
+use barnabas_api_common::context::NodeContext;
+use barnabas_api_common::controller::ControllerContext;
+use barnabas_api_common::serve::{Refuse, Reply};
+use barnabas_api_common::text::{error_message, specific_error_message, to_str_bytes};
 use barnabas_controller::requests::{AlterCredentials, CredentialChange, NewCredential};
 use barnabas_metadata::image::security::Scram;
 use barnabas_protocol::error::{ErrorCode, Refusal};

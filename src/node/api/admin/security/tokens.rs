@@ -20,12 +20,12 @@ use kafka_protocol::messages::{
 };
 use kafka_protocol::protocol::StrBytes;
 
-use crate::admin::table::AdminApis;
-use crate::context::{NodeContext, RequestContext};
-use crate::controller::{ControllerContext, RequestOrigin};
-use crate::forward::forward;
-use crate::serve::{Refuse, Reply};
-use crate::text::to_str_bytes;
+use crate::table::AdminApis;
+use barnabas_api_common::context::{NodeContext, RequestContext};
+use barnabas_api_common::controller::{ControllerContext, RequestOrigin};
+use barnabas_api_common::forward::forward;
+use barnabas_api_common::serve::{Refuse, Reply};
+use barnabas_api_common::text::to_str_bytes;
 use barnabas_base::logging::info;
 use barnabas_config::SecurityProtocol;
 use barnabas_controller::requests::{CreateToken, ExpireToken, RenewToken};

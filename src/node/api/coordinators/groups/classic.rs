@@ -35,10 +35,10 @@ use kafka_protocol::messages::{
 };
 use kafka_protocol::protocol::StrBytes;
 
-use crate::context::RequestContext;
-use crate::coordinators::table::CoordinatorApis;
-use crate::serve::{Refuse, Reply};
-use crate::text::{specific_error_message, stored_text, to_arc_str};
+use crate::table::CoordinatorApis;
+use barnabas_api_common::context::RequestContext;
+use barnabas_api_common::serve::{Refuse, Reply};
+use barnabas_api_common::text::{specific_error_message, stored_text, to_arc_str};
 use barnabas_coordinator::group::requests::{
     DeleteGroups, DeleteShareGroup, DescribeGroups, DescribedGroup, Heartbeat, JoinGroup,
     JoinResult, LeaveGroup, LeavingMember, ListGroups, SyncGroup, SyncResult,

@@ -23,10 +23,10 @@ use kafka_protocol::messages::{
 use kafka_protocol::protocol::StrBytes;
 
 use super::described::{authorize_assigned_topics, describe_groups};
-use crate::context::RequestContext;
-use crate::coordinators::table::CoordinatorApis;
-use crate::serve::{Refuse, Reply};
-use crate::text::{specific_error_message, stored_text, to_arc_str, topic_name};
+use crate::table::CoordinatorApis;
+use barnabas_api_common::context::RequestContext;
+use barnabas_api_common::serve::{Refuse, Reply};
+use barnabas_api_common::text::{specific_error_message, stored_text, to_arc_str, topic_name};
 use barnabas_base::TopicId;
 use barnabas_coordinator::group::requests::{
     ConsumerHeartbeat, ConsumerHeartbeatResult, DescribeConsumerGroups, DescribedConsumer,

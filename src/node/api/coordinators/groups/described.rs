@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use kafka_protocol::messages::GroupId;
 
-use crate::context::RequestContext;
+use barnabas_api_common::context::RequestContext;
 use barnabas_base::TopicId;
 use barnabas_coordinator::group::GroupMachine;
 use barnabas_protocol::error::{ErrorCode, Refusal};

@@ -12,11 +12,11 @@ use kafka_protocol::messages::find_coordinator_response::Coordinator;
 use kafka_protocol::messages::{BrokerId, FindCoordinatorRequest, FindCoordinatorResponse};
 use kafka_protocol::protocol::StrBytes;
 
-use crate::auto_creation;
-use crate::context::{NodeAddress, RequestContext};
-use crate::coordinators::table::CoordinatorApis;
-use crate::serve::{Refuse, Reply};
-use crate::text::error_message;
+use crate::table::CoordinatorApis;
+use barnabas_api_common::auto_creation;
+use barnabas_api_common::context::{NodeAddress, RequestContext};
+use barnabas_api_common::serve::{Refuse, Reply};
+use barnabas_api_common::text::error_message;
 use barnabas_coordinator::shards;
 use barnabas_coordinator::share_state::SharePartitionKey;
 use barnabas_metadata::names::{

@@ -17,11 +17,11 @@ use kafka_protocol::messages::{OffsetFetchRequest, OffsetFetchResponse};
 use kafka_protocol::protocol::{Encodable, StrBytes};
 
 use super::offsets::TopicsBy;
-use crate::context::RequestContext;
-use crate::coordinators::table::CoordinatorApis;
-use crate::listing::{Listing, PIECE_BYTES};
-use crate::serve::{Refuse, Reply};
-use crate::text::{stored_text, to_arc_str, to_str_bytes, topic_name};
+use crate::table::CoordinatorApis;
+use barnabas_api_common::context::RequestContext;
+use barnabas_api_common::listing::{Listing, PIECE_BYTES};
+use barnabas_api_common::serve::{Refuse, Reply};
+use barnabas_api_common::text::{stored_text, to_arc_str, to_str_bytes, topic_name};
 use barnabas_base::TopicId;
 use barnabas_coordinator::group::requests::{
     FetchOffsets, FetchedOffset, FetchedTopic, RequestedTopic,

@@ -20,10 +20,10 @@ use kafka_protocol::messages::{
     OffsetCommitRequest, OffsetCommitResponse, OffsetDeleteRequest, OffsetDeleteResponse,
 };
 
-use crate::context::RequestContext;
-use crate::coordinators::table::CoordinatorApis;
-use crate::serve::{Refuse, Reply};
-use crate::text::to_arc_str;
+use crate::table::CoordinatorApis;
+use barnabas_api_common::context::RequestContext;
+use barnabas_api_common::serve::{Refuse, Reply};
+use barnabas_api_common::text::to_arc_str;
 use barnabas_base::{LeaderEpoch, TopicId};
 use barnabas_coordinator::entry::Producer;
 use barnabas_coordinator::group::requests::{

@@ -16,10 +16,10 @@ use kafka_protocol::protocol::StrBytes;
 
 use super::classic::distinct_groups;
 use super::described::{authorize_assigned_topics, describe_groups};
-use crate::context::RequestContext;
-use crate::coordinators::table::CoordinatorApis;
-use crate::serve::{Refuse, Reply};
-use crate::text::{specific_error_message, stored_text, to_arc_str, topic_name};
+use crate::table::CoordinatorApis;
+use barnabas_api_common::context::RequestContext;
+use barnabas_api_common::serve::{Refuse, Reply};
+use barnabas_api_common::text::{specific_error_message, stored_text, to_arc_str, topic_name};
 use barnabas_base::logging::warn;
 use barnabas_coordinator::group::requests::{
     DescribeShareGroups, DescribedShareGroup, DescribedShareMember, ShareHeartbeat,

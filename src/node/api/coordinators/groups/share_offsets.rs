@@ -27,10 +27,10 @@ use kafka_protocol::messages::{
 };
 
 use super::share::check_enabled;
-use crate::context::RequestContext;
-use crate::coordinators::table::CoordinatorApis;
-use crate::serve::{Refuse, Reply};
-use crate::text::{error_message, specific_error_message, to_arc_str, topic_name};
+use crate::table::CoordinatorApis;
+use barnabas_api_common::context::RequestContext;
+use barnabas_api_common::serve::{Refuse, Reply};
+use barnabas_api_common::text::{error_message, specific_error_message, to_arc_str, topic_name};
 use barnabas_base::TopicId;
 use barnabas_coordinator::group::modern::assignment::Assignment;
 use barnabas_coordinator::group::requests::{

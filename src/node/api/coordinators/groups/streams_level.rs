@@ -10,7 +10,7 @@ use kafka_protocol::messages::UpdateFeaturesRequest;
 use kafka_protocol::messages::update_features_request::FeatureUpdateKey;
 use kafka_protocol::protocol::StrBytes;
 
-use crate::context::RequestContext;
+use barnabas_api_common::context::RequestContext;
 use barnabas_base::logging::warn;
 use barnabas_config::Membership;
 use barnabas_metadata::image::MetadataImage;

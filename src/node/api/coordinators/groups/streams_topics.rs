@@ -8,8 +8,8 @@ use kafka_protocol::messages::CreateTopicsRequest;
 use kafka_protocol::messages::create_topics_request::{CreatableTopic, CreatableTopicConfig};
 use kafka_protocol::protocol::Message;
 
-use crate::context::RequestContext;
-use crate::text::{to_str_bytes, topic_name};
+use barnabas_api_common::context::RequestContext;
+use barnabas_api_common::text::{to_str_bytes, topic_name};
 use barnabas_os::clock;
 use barnabas_protocol::error::ErrorCode;
 use barnabas_protocol::messages::streams::TopicInfo;

@@ -25,11 +25,11 @@ use kafka_protocol::messages::{
 };
 
 use super::producers::{bump_epoch, fencing_code};
-use crate::context::RequestContext;
-use crate::coordinators::table::CoordinatorApis;
-use crate::serve::{Refuse, Reply};
-use crate::text::{to_arc_str, topic_name};
-use crate::verification::producer_epoch;
+use crate::table::CoordinatorApis;
+use barnabas_api_common::context::RequestContext;
+use barnabas_api_common::serve::{Refuse, Reply};
+use barnabas_api_common::text::{to_arc_str, topic_name};
+use barnabas_api_common::verification::producer_epoch;
 use barnabas_base::TopicPartition;
 use barnabas_coordinator::shards;
 use barnabas_coordinator::txn::requests::{AddMode, AddPartitions, EndTransaction, Marker};

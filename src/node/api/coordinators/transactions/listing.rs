@@ -13,10 +13,10 @@ use kafka_protocol::messages::{
 };
 use kafka_protocol::protocol::StrBytes;
 
-use crate::context::{NodeContext, RequestContext};
-use crate::coordinators::table::CoordinatorApis;
-use crate::serve::{Refuse, Reply};
-use crate::text::{stored_text, to_arc_str, to_str_bytes, topic_name};
+use crate::table::CoordinatorApis;
+use barnabas_api_common::context::{NodeContext, RequestContext};
+use barnabas_api_common::serve::{Refuse, Reply};
+use barnabas_api_common::text::{stored_text, to_arc_str, to_str_bytes, topic_name};
 use barnabas_base::re2::TopicRegex;
 use barnabas_coordinator::txn::records::TxnState;
 use barnabas_coordinator::txn::requests::{DescribeTransaction, ListedTransaction};

@@ -17,11 +17,11 @@ use kafka_protocol::messages::{
     OffsetCommitRequest, TxnOffsetCommitRequest, TxnOffsetCommitResponse,
 };
 
-use crate::context::RequestContext;
-use crate::coordinators::groups::offsets::{TopicsBy, commit_offsets};
-use crate::coordinators::table::CoordinatorApis;
-use crate::serve::{Refuse, Reply};
-use crate::verification::{ProducerProtocol, WritingTransaction, producer_epoch};
+use crate::groups::offsets::{TopicsBy, commit_offsets};
+use crate::table::CoordinatorApis;
+use barnabas_api_common::context::RequestContext;
+use barnabas_api_common::serve::{Refuse, Reply};
+use barnabas_api_common::verification::{ProducerProtocol, WritingTransaction, producer_epoch};
 use barnabas_coordinator::entry::Producer;
 use barnabas_coordinator::shards;
 use barnabas_metadata::names::GROUP_METADATA_TOPIC;

@@ -17,13 +17,13 @@ use kafka_protocol::messages::{
 };
 use kafka_protocol::protocol::StrBytes;
 
-use crate::context::RequestContext;
-use crate::controller::ControllerContext;
-use crate::coordinators::table::CoordinatorApis;
-use crate::errors::partition_error;
-use crate::serve::{Refuse, Reply};
-use crate::text::{error_message, to_arc_str};
-use crate::verification::producer_epoch;
+use crate::table::CoordinatorApis;
+use barnabas_api_common::context::RequestContext;
+use barnabas_api_common::controller::ControllerContext;
+use barnabas_api_common::errors::partition_error;
+use barnabas_api_common::serve::{Refuse, Reply};
+use barnabas_api_common::text::{error_message, to_arc_str};
+use barnabas_api_common::verification::producer_epoch;
 use barnabas_base::{NodeId, ProducerId};
 use barnabas_controller::requests::{AllocateProducerIds, ProducerIdBlock};
 use barnabas_coordinator::txn::TxnMachine;

@@ -5,7 +5,7 @@ use std::time::Instant;
 use kafka_protocol::messages::FetchRequest;
 
 use super::version::{carries_replica_state, may_read_from_followers};
-use crate::state::fetch_session::requested::FetchPosition;
+use barnabas_api_common::state::fetch_session::requested::FetchPosition;
 use barnabas_base::NodeId;
 use barnabas_protocol::error::{ErrorCode, Refusal};
 use barnabas_replica::partition::FetchIsolation;
@@ -16,7 +16,7 @@ const CONSUMER_REPLICA_ID: i32 = -1;
 const DEBUGGING_REPLICA_ID: i32 = -2;
 
 /// The offset up to which a consumer may read.
-pub(in crate::data) fn consumer_isolation(reads_committed: bool) -> FetchIsolation {
+pub(crate) fn consumer_isolation(reads_committed: bool) -> FetchIsolation {
     if reads_committed {
         FetchIsolation::TxnCommitted
     } else {

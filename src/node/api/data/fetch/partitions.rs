@@ -8,9 +8,9 @@ use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
 
 use super::client::FetchClient;
 use super::version::carries_topic_ids;
-use crate::context::RequestContext;
-use crate::errors::partition_error;
-use crate::state::fetch_session::requested::{
+use barnabas_api_common::context::RequestContext;
+use barnabas_api_common::errors::partition_error;
+use barnabas_api_common::state::fetch_session::requested::{
     FetchPosition, RequestedKey, RequestedPartition, TopicKey,
 };
 use barnabas_base::TopicId;

@@ -6,7 +6,7 @@
 //! 2. `replica/partition/selector.rs` of the leader names a follower.
 //! 3. `replica/partition/leader_contact.rs` of that follower serves the consumer or refers it back.
 
-use crate::context::RequestContext;
+use barnabas_api_common::context::RequestContext;
 use barnabas_base::NodeId;
 use barnabas_replica::partition::Partition;
 
@@ -43,7 +43,7 @@ impl ClientRack {
 }
 
 /// Whether the selector may direct a consumer of this rack to another replica.
-pub(in crate::data) fn may_be_redirected(ctx: &RequestContext, rack: &str) -> bool {
+pub(crate) fn may_be_redirected(ctx: &RequestContext, rack: &str) -> bool {
     let options = ctx.node.options.startup_config();
     !rack.is_empty()
         && options.selects_replicas_by_rack()

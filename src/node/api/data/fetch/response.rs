@@ -16,10 +16,10 @@ use super::read::PartitionResult;
 use super::version::{
     carries_current_leader, carries_log_start_offset, carries_topic_ids, knows_storage_error,
 };
-use crate::context::RequestContext;
-use crate::state::fetch_session::requested::TopicKey;
-use crate::state::fetch_session::{FetchSession, NO_SESSION, SessionUse};
-use crate::text::topic_name;
+use barnabas_api_common::context::RequestContext;
+use barnabas_api_common::state::fetch_session::requested::TopicKey;
+use barnabas_api_common::state::fetch_session::{FetchSession, NO_SESSION, SessionUse};
+use barnabas_api_common::text::topic_name;
 use barnabas_base::NodeId;
 use barnabas_metadata::names::NAME_LENGTH_MAX;
 use barnabas_os::clock;

@@ -7,7 +7,7 @@
 use std::time::Instant;
 
 use super::client::FetchClient;
-use crate::context::RequestContext;
+use barnabas_api_common::context::RequestContext;
 use barnabas_log::read::{LookupResult, ReadRange};
 use barnabas_os::clock;
 use barnabas_replica::fault::PartitionFault;

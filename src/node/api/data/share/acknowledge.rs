@@ -9,9 +9,9 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use super::checks::{PartitionChecks, Referrals, check_member, lock_timeout_ms, to_refusal};
-use crate::context::RequestContext;
-use crate::data::table::DataApis;
-use crate::serve::{Refuse, Reply};
+use crate::table::DataApis;
+use barnabas_api_common::context::RequestContext;
+use barnabas_api_common::serve::{Refuse, Reply};
 use barnabas_protocol::error::{ErrorCode, Refusal};
 use barnabas_protocol::messages::share_acknowledge::{
     AcknowledgeTopic, ShareAcknowledgePartitionResponse, ShareAcknowledgeRequest,

@@ -1,7 +1,7 @@
 //! The checks and errors of both ShareFetch and ShareAcknowledge.
 
-use crate::context::RequestContext;
-use crate::errors::partition_error;
+use barnabas_api_common::context::RequestContext;
+use barnabas_api_common::errors::partition_error;
 use barnabas_base::{NodeId, TopicId};
 use barnabas_coordinator::share_settings::{ShareSettings, serves_share_groups};
 use barnabas_protocol::error::{ErrorCode, Refusal};

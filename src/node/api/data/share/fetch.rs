@@ -16,10 +16,10 @@ use tokio::sync::watch;
 
 use super::acknowledge::Applied;
 use super::checks::{PartitionChecks, Referrals, check_member, lock_timeout_ms, to_refusal};
-use crate::context::RequestContext;
-use crate::data::table::DataApis;
-use crate::errors::partition_error;
-use crate::serve::{Refuse, Reply};
+use crate::table::DataApis;
+use barnabas_api_common::context::RequestContext;
+use barnabas_api_common::errors::partition_error;
+use barnabas_api_common::serve::{Refuse, Reply};
 use barnabas_os::clock;
 use barnabas_protocol::chunk::FileSlice;
 use barnabas_protocol::error::{ErrorCode, Refusal};
