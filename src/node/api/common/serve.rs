@@ -15,7 +15,7 @@ use super::activity::RequestWatcher;
 use super::boxed_response::BoxedResponse;
 use super::context::{NodeContext, RequestContext};
 use super::response_errors::{ResponseError, ResponseErrors};
-use super::stats::RequestMeter;
+use super::stats::{RequestMeter, SharedWork};
 use super::summary::RequestSummary;
 use super::throttle::{ClientThrottle, ThrottledResponse};
 use barnabas_base::logging::error;
@@ -113,8 +113,7 @@ pub struct RequestFacts {
     pub correlation_id: i32,
     /// Whether metrics count the request.
     pub is_counted: bool,
-    /// The start and the end, by the stopwatch, of the work that several requests have shared.
-    pub shared_work: Option<(u64, u64)>,
+    pub shared_work: Option<SharedWork>,
     /// Whether the next requests may be executed while the response to this one is pending.
     pub allows_pipelining: bool,
 }

@@ -68,6 +68,23 @@ pub(crate) struct RequestMeter {
     errors: Option<Box<ErrorCounts>>,
 }
 
+/// The start and the end, by the stopwatch, of the work that several requests have shared.
+#[derive(Clone, Copy)]
+pub struct SharedWork {
+    began: u64,
+    ended: u64,
+}
+
+impl SharedWork {
+    /// The work that ends now.
+    pub fn since(began: u64) -> Self {
+        Self {
+            began,
+            ended: clock::stopwatch_nanos(),
+        }
+    }
+}
+
 impl RequestStats {
     pub fn new() -> Arc<Self> {
         Arc::new(Self {
@@ -82,7 +99,7 @@ impl RequestStats {
         api_name: &'static str,
         session: &Session,
         client_id: Option<&str>,
-        shared_work: Option<(u64, u64)>,
+        shared_work: Option<SharedWork>,
     ) -> RequestMeter {
         let user = &session.principal;
         let client_id = client_id.unwrap_or_default();
@@ -94,8 +111,8 @@ impl RequestStats {
                 ListenerKind::Controller => None,
             },
             api_name,
-            began: shared_work.map_or_else(clock::stopwatch_nanos, |(began, _)| began),
-            work_ended: shared_work.map(|(_, ended)| ended),
+            began: shared_work.map_or_else(clock::stopwatch_nanos, |it| it.began),
+            work_ended: shared_work.map(|it| it.ended),
             first_wait: None,
             errors: None,
         }

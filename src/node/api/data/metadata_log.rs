@@ -74,18 +74,21 @@ pub(crate) async fn fetch(
             .with_high_watermark(-1),
     };
     let served = (partition.error_code == 0).then_some(wanted.current_leader_epoch);
-    let (leader, epoch, address) = current_leader(&ctx, served);
-    partition.current_leader.leader_id = leader;
-    partition.current_leader.leader_epoch = epoch;
+    let leader = current_leader(&ctx, served);
+    partition.current_leader.leader_id = leader.id;
+    partition.current_leader.leader_epoch = leader.epoch;
     let topic = FetchableTopicResponse::default()
         .with_topic_id(topic.topic_id)
         .with_partitions(vec![partition]);
-    let endpoint = address.filter(|_| ctx.version >= 17).map(|(host, port)| {
-        NodeEndpoint::default()
-            .with_node_id(leader)
-            .with_host(host)
-            .with_port(port.into())
-    });
+    let endpoint = leader
+        .address
+        .filter(|_| ctx.version >= 17)
+        .map(|(host, port)| {
+            NodeEndpoint::default()
+                .with_node_id(leader.id)
+                .with_host(host)
+                .with_port(port.into())
+        });
     Ok(FetchResponse::default()
         .with_responses(vec![topic])
         .with_node_endpoints(endpoint.into_iter().collect())
@@ -243,18 +246,21 @@ pub(crate) async fn fetch_snapshot(
         Err(code) => partition.error_code = code.code(),
     }
     let served = (partition.error_code == 0).then_some(wanted.current_leader_epoch);
-    let (leader, epoch, address) = current_leader(&ctx, served);
-    partition.current_leader.leader_id = leader;
-    partition.current_leader.leader_epoch = epoch;
+    let leader = current_leader(&ctx, served);
+    partition.current_leader.leader_id = leader.id;
+    partition.current_leader.leader_epoch = leader.epoch;
     let topic = snapshot_response::TopicSnapshot::default()
         .with_name(topic.name.clone())
         .with_partitions(vec![partition]);
-    let endpoint = address.filter(|_| ctx.version >= 1).map(|(host, port)| {
-        snapshot_response::NodeEndpoint::default()
-            .with_node_id(leader)
-            .with_host(host)
-            .with_port(port)
-    });
+    let endpoint = leader
+        .address
+        .filter(|_| ctx.version >= 1)
+        .map(|(host, port)| {
+            snapshot_response::NodeEndpoint::default()
+                .with_node_id(leader.id)
+                .with_host(host)
+                .with_port(port)
+        });
     Ok(FetchSnapshotResponse::default()
         .with_topics(vec![topic])
         .with_node_endpoints(endpoint.into_iter().collect())
@@ -338,13 +344,18 @@ fn check_leader(ctx: &ControllerContext, epoch: i32) -> Result<(), ErrorCode> {
     }
 }
 
-/// The id, the epoch and the address of the leader; the id is -1 if there is none. A node that has
-/// `served` a request of an epoch names itself, also before its first commit and after its
-/// resignation: Apache Kafka exits if a response has records but no leader.
-fn current_leader(
-    ctx: &ControllerContext,
-    served: Option<i32>,
-) -> (BrokerId, i32, Option<(StrBytes, u16)>) {
+/// The leader of the quorum, as a response names it.
+struct CurrentLeader {
+    /// -1 if there is no leader.
+    id: BrokerId,
+    epoch: i32,
+    /// The host and the port.
+    address: Option<(StrBytes, u16)>,
+}
+
+/// A node that has `served` a request of an epoch names itself, also before its first commit and
+/// after its resignation: Apache Kafka exits if a response has records but no leader.
+fn current_leader(ctx: &ControllerContext, served: Option<i32>) -> CurrentLeader {
     let quorum = &ctx.node.quorum;
     let this_node = ctx.node.node_id;
     let leader = quorum.leader_on(&ctx.session.listener);
@@ -358,7 +369,11 @@ fn current_leader(
         (None, None) => (-1, quorum.leadership().borrow().epoch.0, None),
     };
     let address = address.map(|it| (it.host.into(), it.port));
-    (BrokerId(id), epoch, address)
+    CurrentLeader {
+        id: BrokerId(id),
+        epoch,
+        address,
+    }
 }
 
 async fn read_from_disk<T: Send + 'static>(

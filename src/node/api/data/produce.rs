@@ -15,7 +15,8 @@ use kafka_protocol::messages::{ProduceRequest, ProduceResponse};
 
 use super::produce_order;
 use super::produce_outcomes::{
-    AppendedBatch, Outcomes, PartitionFailure, carries_topic_ids, failure_response, own_result,
+    AppendedBatch, Outcomes, PartitionFailure, Position, carries_topic_ids, failure_response,
+    own_result,
 };
 use crate::table::DataApis;
 use barnabas_api_common::context::RequestContext;
@@ -94,7 +95,11 @@ pub async fn produce(
         outcomes.begin_topic(response, topic.partition_data.len());
         for (place, data) in topic.partition_data.iter().enumerate() {
             let key = partition_key(topic, data.index, ctx.version);
-            if last.get(&key).is_some_and(|last| *last != (at, place)) {
+            let position = Position {
+                topic: at,
+                partition: place,
+            };
+            if last.get(&key).is_some_and(|last| *last != position) {
                 continue;
             }
             let outcome =
@@ -137,23 +142,34 @@ fn record_result(
     produce_order::record(ctx, topic, data.index, records, result);
 }
 
-/// The name or the id of a topic, whichever the request uses, and a partition index.
-type RequestedKey<'a> = (&'a str, uuid::Uuid, i32);
+/// A partition as a request names it. The name or the id of the topic is empty, depending on the
+/// version.
+#[derive(PartialEq, Eq, Hash)]
+struct RequestedKey<'a> {
+    topic: &'a str,
+    topic_id: uuid::Uuid,
+    index: i32,
+}
 
 fn partition_key(topic: &TopicProduceData, index: i32, version: i16) -> RequestedKey<'_> {
     if carries_topic_ids(version) {
-        ("", topic.topic_id, index)
+        RequestedKey {
+            topic: "",
+            topic_id: topic.topic_id,
+            index,
+        }
     } else {
-        (topic.name.as_str(), uuid::Uuid::nil(), index)
+        RequestedKey {
+            topic: topic.name.as_str(),
+            topic_id: uuid::Uuid::nil(),
+            index,
+        }
     }
 }
 
 /// Returns where a Produce request lists each partition last: if one is listed twice, only its last
 /// batch is appended. The map is empty for the usual request with a single partition.
-fn last_positions(
-    request: &ProduceRequest,
-    version: i16,
-) -> FastMap<RequestedKey<'_>, (usize, usize)> {
+fn last_positions(request: &ProduceRequest, version: i16) -> FastMap<RequestedKey<'_>, Position> {
     let mut last = FastMap::default();
     if let [topic] = &request.topic_data[..]
         && topic.partition_data.len() == 1
@@ -162,7 +178,11 @@ fn last_positions(
     }
     for (at, topic) in request.topic_data.iter().enumerate() {
         for (place, data) in topic.partition_data.iter().enumerate() {
-            last.insert(partition_key(topic, data.index, version), (at, place));
+            let position = Position {
+                topic: at,
+                partition: place,
+            };
+            last.insert(partition_key(topic, data.index, version), position);
         }
     }
     last

@@ -139,12 +139,19 @@ impl AppendedBatch {
     }
 }
 
+/// The indexes of a partition in the list of topics and in that topic's list of partitions.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) struct Position {
+    pub(super) topic: usize,
+    pub(super) partition: usize,
+}
+
 /// The results of a request so far.
 pub(super) struct Outcomes {
     acks: i16,
     response: ProduceResponse,
-    /// The commits to wait for, each with the place of its topic and its partition in the response.
-    pending: Vec<((usize, usize), PendingCommit)>,
+    /// The commits to wait for, each with the position of its partition in the response.
+    pending: Vec<(Position, PendingCommit)>,
     record_errors_left: usize,
 }
 
@@ -176,7 +183,10 @@ impl Outcomes {
         }
         let at = self.response.responses.len() - 1;
         let responses = &mut self.response.responses[at].partition_responses;
-        let place = (at, responses.len());
+        let position = Position {
+            topic: at,
+            partition: responses.len(),
+        };
         responses.push(match outcome {
             Ok(batch) => {
                 let end = batch.appended.last_offset + 1;
@@ -186,7 +196,7 @@ impl Outcomes {
                 }
                 if (owes_flush && self.acks != 0) || (self.acks == -1 && !batch.is_committed()) {
                     let commit = PendingCommit::new(&batch, self.acks);
-                    self.pending.push((place, commit));
+                    self.pending.push((position, commit));
                 }
                 success_response(ctx.version, index, &batch.appended)
             }
@@ -223,9 +233,10 @@ impl Outcomes {
         let ctx = ctx.clone();
         let deadline = received() + timeout;
         Reply::Pending(Box::pin(async move {
-            for ((topic, place), commit) in pending {
+            for (position, commit) in pending {
                 if let Err(fault) = commit.wait(ctx.node.shutdown.sleep_until(deadline)).await {
-                    let outcome = &mut response.responses[topic].partition_responses[place];
+                    let topic = &mut response.responses[position.topic];
+                    let outcome = &mut topic.partition_responses[position.partition];
                     // The offsets of the append stay in the response (DelayedProduce).
                     outcome.error_code = partition_error(fault).code();
                 }

@@ -10,6 +10,7 @@ use super::simple_requests::find_permitted_partition;
 use super::traffic;
 use barnabas_api_common::context::RequestContext;
 use barnabas_api_common::serve::{Execution, RequestFacts};
+use barnabas_api_common::stats::SharedWork;
 use barnabas_log::read::{LogSlice, LookupResult, ReadRange};
 use barnabas_net::Replies;
 use barnabas_os::clock;
@@ -39,7 +40,7 @@ pub fn fetch_immediately(
         size: request.size,
         correlation_id: request.correlation_id,
         is_counted: true,
-        shared_work: began.map(|began| (began, clock::stopwatch_nanos())),
+        shared_work: began.map(SharedWork::since),
         allows_pipelining: true,
     };
     let response = SimpleFetchResponse {

@@ -11,6 +11,7 @@ use super::simple_requests::find_permitted_partition;
 use super::{produce, produce_order};
 use barnabas_api_common::context::RequestContext;
 use barnabas_api_common::serve::{Execution, RequestFacts};
+use barnabas_api_common::stats::SharedWork;
 use barnabas_api_common::text::topic_name;
 use barnabas_log::validator;
 use barnabas_net::Replies;
@@ -46,7 +47,7 @@ pub fn produce_immediately<'a>(
         request.records
     });
     let appends = partition.append_immediately(batches, target.acks)?;
-    let shared_work = began.map(|began| (began, clock::stopwatch_nanos()));
+    let shared_work = began.map(SharedWork::since);
     let logs_access = ctx
         .node
         .authorizer

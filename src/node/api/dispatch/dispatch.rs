@@ -79,13 +79,21 @@ fn enter_broker(
 ) -> ReplyFuture {
     let select = |api: &'static Api| Some((api, api.handlers.broker?));
     let WorkerServices { broker, node } = handles.services();
-    let ((api, handler), common, call, demand) = match accept_request(
-        (node.clone(), handles.metadata()),
+    let origin = RequestOrigin::Connection;
+    let accepted = accept_request(
+        node.clone(),
+        handles.metadata(),
         session,
-        &RequestOrigin::Connection,
+        &origin,
         frame,
         select,
-    ) {
+    );
+    let Accepted {
+        handler: (api, handler),
+        common,
+        call,
+        demand,
+    } = match accepted {
         Ok(accepted) => accepted,
         Err(reply) => return Box::pin(std::future::ready(reply)),
     };
@@ -103,11 +111,21 @@ fn enter_broker(
 /// Executes a request with the session and the metadata of `outer`, which is none of a listener.
 pub(crate) fn call_broker_without_connection(outer: RequestContext, frame: Bytes) -> ReplyFuture {
     let RequestContext { broker, common } = outer;
-    let node = (common.node, common.metadata);
+    let NodeContext {
+        node,
+        metadata,
+        session,
+        ..
+    } = common;
     let origin = RequestOrigin::Connection;
     let select = |api: &Api| api.handlers.broker;
-    match accept_request(node, &common.session, &origin, frame, select) {
-        Ok((handler, common, call, demand)) => admit(demand, common, move |common| {
+    match accept_request(node, metadata, &session, &origin, frame, select) {
+        Ok(Accepted {
+            handler,
+            common,
+            call,
+            demand,
+        }) => admit(demand, common, move |common| {
             handler(RequestContext { broker, common }, call)
         }),
         Err(reply) => Box::pin(std::future::ready(reply)),
@@ -197,9 +215,14 @@ pub(crate) fn call_controller(
 ) -> ReplyFuture {
     let select = |api: &Api| api.handlers.controller;
     let metadata = WorkerRef::new(controller.node.metadata.borrow().clone());
-    let node = (WorkerRef::new(controller.node.clone()), metadata);
-    match accept_request(node, session, &origin, frame, select) {
-        Ok((handler, common, call, demand)) => {
+    let node = WorkerRef::new(controller.node.clone());
+    match accept_request(node, metadata, session, &origin, frame, select) {
+        Ok(Accepted {
+            handler,
+            common,
+            call,
+            demand,
+        }) => {
             let controller = controller.clone();
             admit(demand, common, move |common| {
                 handler(
@@ -216,11 +239,19 @@ pub(crate) fn call_controller(
     }
 }
 
-type Accepted<H> = (H, NodeContext, ReceivedRequest, Option<Demand>);
+/// A request whose header and lengths are valid.
+struct Accepted<H> {
+    handler: H,
+    common: NodeContext,
+    call: ReceivedRequest,
+    /// The memory that must be free before the request starts, if that is much.
+    demand: Option<Demand>,
+}
 
 /// Reads the header of a request, checks its body and selects its handler; an error is the final reply.
 fn accept_request<H>(
-    (node, metadata): (WorkerRef<Arc<NodeServices>>, WorkerRef<PublishedImage>),
+    node: WorkerRef<Arc<NodeServices>>,
+    metadata: WorkerRef<PublishedImage>,
     session: &Arc<Session>,
     origin: &RequestOrigin,
     mut frame: Bytes,
@@ -298,7 +329,12 @@ fn accept_request<H>(
         }
     };
     let call = ReceivedRequest { facts, body: frame };
-    Ok((handler, context, call, demand))
+    Ok(Accepted {
+        handler,
+        common: context,
+        call,
+        demand,
+    })
 }
 
 /// Returns the memory that a request will need, and where to reserve it if that is much.

@@ -48,48 +48,59 @@ impl Injectable for OffsetFetchRequest {
     fn inject(self, ctx: &RequestContext, failure: &Failure) -> Injection<Self> {
         let (failed, _) = divide(self.clone(), ctx, failure);
         let refused = failed.refuse(ctx.version, &failure.refusal());
-        // Version 1 has no place for the error of a group.
-        let is_for_partitions = failure.is_for_partitions() || ctx.version < 2;
         let failure = failure.clone();
         let group = Part::of_group(&self.group_id);
-        let amend = move |served: &mut OffsetFetchResponse| {
-            // The response is not encoded yet, so each known topic has its name in every version.
-            macro_rules! fail_partitions {
-                ($above:expr, $topics:expr) => {{
-                    let mut has_failed = false;
-                    for topic in $topics.iter_mut().filter(|_| is_for_partitions) {
-                        let part = $above.with_topic(&topic.name);
-                        for it in &mut topic.partitions {
-                            if failure.hits(&part.with_partition(it.partition_index)) {
-                                it.committed_offset = -1;
-                                it.committed_leader_epoch = -1;
-                                it.metadata = Some(StrBytes::default());
-                                it.error_code = failure.code.code();
-                                has_failed = true;
-                            }
-                        }
-                    }
-                    has_failed
-                }};
-            }
-            if refused.groups.is_empty() {
-                if !fail_partitions!(group, served.topics) {
-                    *served = refused;
-                }
-                return;
-            }
-            let refused = refused.groups.iter().map(|it| (&it.group_id, it));
-            let refused: HashMap<_, _> = refused.collect();
-            for served in &mut served.groups {
-                let group = Part::of_group(&served.group_id);
-                if let Some(&refused) = refused.get(&served.group_id)
-                    && !fail_partitions!(group, served.topics)
-                {
-                    *served = refused.clone();
-                }
-            }
-        };
+        let version = ctx.version;
+        let amend = move |served: &mut _| fail_offsets(served, refused, &failure, &group, version);
         Injection::Partly(self, Box::new(amend))
+    }
+}
+
+/// Puts the error into the partitions of a response that `failure` hits. A group without such a
+/// partition gets its result in `refused`. `group` is the only one of a request before version 8.
+fn fail_offsets(
+    served: &mut OffsetFetchResponse,
+    refused: OffsetFetchResponse,
+    failure: &Failure,
+    group: &Part,
+    version: i16,
+) {
+    // Version 1 has no place for the error of a group.
+    let is_for_partitions = failure.is_for_partitions() || version < 2;
+    // The response is not encoded yet, so each known topic has its name in every version.
+    macro_rules! fail_partitions {
+        ($above:expr, $topics:expr) => {{
+            let mut has_failed = false;
+            for topic in $topics.iter_mut().filter(|_| is_for_partitions) {
+                let part = $above.with_topic(&topic.name);
+                for it in &mut topic.partitions {
+                    if failure.hits(&part.with_partition(it.partition_index)) {
+                        it.committed_offset = -1;
+                        it.committed_leader_epoch = -1;
+                        it.metadata = Some(StrBytes::default());
+                        it.error_code = failure.code.code();
+                        has_failed = true;
+                    }
+                }
+            }
+            has_failed
+        }};
+    }
+    if refused.groups.is_empty() {
+        if !fail_partitions!(group, served.topics) {
+            *served = refused;
+        }
+        return;
+    }
+    let refused = refused.groups.iter().map(|it| (&it.group_id, it));
+    let refused: HashMap<_, _> = refused.collect();
+    for served in &mut served.groups {
+        let group = Part::of_group(&served.group_id);
+        if let Some(&refused) = refused.get(&served.group_id)
+            && !fail_partitions!(group, served.topics)
+        {
+            *served = refused.clone();
+        }
     }
 }
 

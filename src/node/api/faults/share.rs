@@ -81,16 +81,19 @@ impl Injectable for ShareFetchRequest {
         let shares = ctx.broker.shares.clone();
         let group = self.group_id.clone();
         let member = self.member_id.clone();
-        let amend = move |frame: &mut ShareFetchFrame| {
-            if frame.response.error_code != 0 {
-                frame.response.error_code = code.code();
-                return;
-            }
+        let restore_partitions = move || {
             let ids = group.as_deref().zip(member.as_deref());
             if let Some(session) = ids.and_then(|ids| shares.session(ids)) {
                 session.update(restored, []);
             }
-            add_errors(frame, &hit, code);
+        };
+        let amend = move |frame: &mut ShareFetchFrame| {
+            if frame.response.error_code == 0 {
+                restore_partitions();
+                add_errors(frame, &hit, code);
+            } else {
+                frame.response.error_code = code.code();
+            }
         };
         Injection::Partly(self, Box::new(amend))
     }

@@ -25,8 +25,14 @@ pub(crate) struct GrowthLedger {
     inherited: usize,
     /// Those of a user and of a client at each index; empty while memory is not scarce.
     counters: Vec<[Counter; 2]>,
-    /// The counters of the last admitted request, and the use that it was expected to leave.
-    last: Option<([usize; 2], usize)>,
+    last: Option<AdmittedRequest>,
+}
+
+struct AdmittedRequest {
+    /// The indexes of the counters of its user and of its client.
+    counters: [usize; 2],
+    /// The use of memory that it was expected to leave.
+    expected_use: usize,
 }
 
 #[derive(Clone, Copy, Default)]
@@ -85,10 +91,11 @@ impl GrowthLedger {
         self.counters.resize(COUNTERS, Default::default());
         // A small request can cause much, such as the assignment of a large topic. The growth may also
         // have another cause, such as new connections, so one request is charged only a part of the node.
-        if let Some((last, expected)) = self.last.take() {
+        if let Some(last) = self.last.take() {
             self.add(
-                last,
-                used.saturating_sub(expected).min(self.node_bytes / 128),
+                last.counters,
+                used.saturating_sub(last.expected_use)
+                    .min(self.node_bytes / 128),
             );
         }
         let free = free_for_clients(used, self.node_bytes);
@@ -114,7 +121,10 @@ impl GrowthLedger {
             for (kind, index) in own.into_iter().enumerate() {
                 self.counters[index][kind].requested += counted;
             }
-            self.last = Some((own, used + counted));
+            self.last = Some(AdmittedRequest {
+                counters: own,
+                expected_use: used + counted,
+            });
         }
         fits
     }

@@ -189,11 +189,9 @@ fn read_conditions(
     ReadConditions {
         version: ctx.version,
         isolation_level: request.isolation_level,
-        replica: (
-            request.replica_id.0,
-            state.replica_id.0,
-            state.replica_epoch,
-        ),
+        replica_id: request.replica_id.0,
+        replica_state_id: state.replica_id.0,
+        replica_epoch: state.replica_epoch,
         access: authorizer.map(|_| (ctx.session.peer, ctx.image().acls.version())),
         may_be_redirected: rack.has_nearby_brokers(),
     }

@@ -58,7 +58,12 @@ pub(crate) async fn share_acknowledge(
             ..Default::default()
         };
         let mut referrals = Referrals::default();
-        for (id, error_code, error_message) in applied.confirmed(&ctx).await {
+        for Confirmation {
+            id,
+            error_code,
+            error_message,
+        } in applied.confirmed(&ctx).await
+        {
             let partition = ShareAcknowledgePartitionResponse {
                 partition_index: id.1,
                 error_code,
@@ -136,16 +141,17 @@ impl Applied {
         Self(steps)
     }
 
-    /// Returns the error code and message of each partition, once all writes have ended.
-    pub(super) async fn confirmed(
-        self,
-        ctx: &RequestContext,
-    ) -> Vec<(PartitionId, i16, Option<String>)> {
+    /// Returns the result of each partition, once all writes have ended.
+    pub(super) async fn confirmed(self, ctx: &RequestContext) -> Vec<Confirmation> {
         let mut results = Vec::with_capacity(self.0.len());
         for (id, step) in self.0 {
             let refusal = match step {
                 Step::Refused(code) => {
-                    results.push((id, code.code(), None));
+                    results.push(Confirmation {
+                        id,
+                        error_code: code.code(),
+                        error_message: None,
+                    });
                     continue;
                 }
                 Step::Empty => None,
@@ -156,11 +162,19 @@ impl Applied {
                     () = ctx.node.shutdown.stopped() => Some(ErrorCode::NotLeaderOrFollower.into()),
                 },
             };
-            results.push(match refusal {
-                Some(it) => (id, it.code.code(), Some(it.message_or_default().to_owned())),
-                None => (id, 0, None),
+            results.push(Confirmation {
+                id,
+                error_code: refusal.as_ref().map_or(0, |it| it.code.code()),
+                error_message: refusal.map(|it| it.message_or_default().to_owned()),
             });
         }
         results
     }
+}
+
+/// The result of the acknowledgements of one partition.
+pub(super) struct Confirmation {
+    pub(super) id: PartitionId,
+    pub(super) error_code: i16,
+    pub(super) error_message: Option<String>,
 }

@@ -236,10 +236,10 @@ impl PendingFetch {
     }
 
     async fn respond(mut self, applied: Applied) -> ShareFetchFrame {
-        for (id, code, message) in applied.confirmed(&self.ctx).await {
-            let (partition, _) = self.results.entry(id).or_default();
-            partition.acknowledge_error_code = code;
-            partition.acknowledge_error_message = message;
+        for confirmed in applied.confirmed(&self.ctx).await {
+            let (partition, _) = self.results.entry(confirmed.id).or_default();
+            partition.acknowledge_error_code = confirmed.error_code;
+            partition.acknowledge_error_message = confirmed.error_message;
         }
         if !self.checks.is_empty() {
             let checks = join_all(self.checks.iter_mut().map(watch::Receiver::changed));

@@ -14,7 +14,7 @@ use futures_util::future::BoxFuture;
 use kafka_protocol::messages::ApiKey;
 use serde_json::{Value, json};
 
-use self::task::decode;
+use self::task::{Message, decode};
 pub use self::task::{Task, encode};
 use super::dispatch::call_broker_without_connection;
 use super::table::all_apis;
@@ -322,9 +322,12 @@ pub async fn console_message(
 ) -> Result<Reply<PrivateResponse>, Refusal> {
     private::admit(&ctx, &[Operation::Alter])?;
     let message = decode(request.0.clone());
-    let (node, caller, task) =
-        message.ok_or_else(|| invalid_request("the message is malformed"))?;
-    if node != ctx.node.node_id {
+    let Message {
+        receiver,
+        caller,
+        task,
+    } = message.ok_or_else(|| invalid_request("the message is malformed"))?;
+    if receiver != ctx.node.node_id {
         return Err(invalid_request("the message is for another broker"));
     }
     if let Task::Request(frame) = &task {

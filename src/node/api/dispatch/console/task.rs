@@ -70,8 +70,15 @@ pub fn encode(node: NodeId, caller: &Caller, task: &Task) -> ConsoleMessageReque
     ConsoleMessageRequest(out.freeze())
 }
 
-pub(super) fn decode(mut message: Bytes) -> Option<(NodeId, Caller, Task)> {
-    let node = NodeId(message.try_get_i32().ok()?);
+/// A task as another node has sent it.
+pub(super) struct Message {
+    pub(super) receiver: NodeId,
+    pub(super) caller: Caller,
+    pub(super) task: Task,
+}
+
+pub(super) fn decode(mut message: Bytes) -> Option<Message> {
+    let receiver = NodeId(message.try_get_i32().ok()?);
     let mut text = || {
         let len = usize::try_from(message.try_get_u64().ok()?).ok()?;
         let text = String::from_utf8(message.get(..len)?.to_vec()).ok();
@@ -102,7 +109,11 @@ pub(super) fn decode(mut message: Bytes) -> Option<(NodeId, Caller, Task)> {
         _ => return None,
     };
     let host: IpAddr = host.parse().ok()?;
-    Some((node, Caller { principal, host }, task))
+    Some(Message {
+        receiver,
+        caller: Caller { principal, host },
+        task,
+    })
 }
 
 #[cfg(test)]
@@ -132,9 +143,11 @@ mod tests {
             Task::RegistryPost("/subjects/a".to_owned(), "{ }".to_owned()),
         ] {
             let message = encode(NodeId(7), &caller, &task).0;
-            let (node, read, read_task) = decode(message.clone()).unwrap();
-            assert_eq!((node, &read, read_task), (NodeId(7), &caller, task));
-            assert!(read.principal.is_token_authenticated());
+            let read = decode(message.clone()).unwrap();
+            assert_eq!(read.receiver, NodeId(7));
+            assert_eq!(read.caller, caller);
+            assert_eq!(read.task, task);
+            assert!(read.caller.principal.is_token_authenticated());
             for _ in 0..500 {
                 let mut damaged = message.to_vec();
                 damaged[random.next_below(message.len())] ^= 1 << random.next_below(8);

@@ -81,12 +81,24 @@ impl SeriesMemory {
 #[derive(Default)]
 struct Sums<G, K> {
     by_key: BTreeMap<(G, K), usize>,
-    by_size: BTreeSet<(G, Reverse<usize>, K)>,
+    by_size: BTreeSet<Sum<G, K>>,
+}
+
+/// The order of the fields puts the largest sum of each group first.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct Sum<G, K> {
+    group: G,
+    size: Reverse<usize>,
+    key: K,
 }
 
 impl<G: Ord + Clone, K: Ord + Clone + Default> Sums<G, K> {
     fn update(&mut self, group: &G, key: &K, change: impl Fn(usize) -> usize) {
-        let sized = |sum| (group.clone(), Reverse(sum), key.clone());
+        let sized = |sum| Sum {
+            group: group.clone(),
+            size: Reverse(sum),
+            key: key.clone(),
+        };
         let name = (group.clone(), key.clone());
         let before = self.by_key.remove(&name).unwrap_or(0);
         self.by_size.remove(&sized(before));
@@ -98,8 +110,14 @@ impl<G: Ord + Clone, K: Ord + Clone + Default> Sums<G, K> {
     }
 
     fn largest(&self, group: &G) -> Option<K> {
-        let start = (group.clone(), Reverse(usize::MAX), K::default());
-        let (found, _, key) = self.by_size.range(start..).next()?;
+        let start = Sum {
+            group: group.clone(),
+            size: Reverse(usize::MAX),
+            key: K::default(),
+        };
+        let Sum {
+            group: found, key, ..
+        } = self.by_size.range(start..).next()?;
         (found == group).then(|| key.clone())
     }
 }

@@ -78,9 +78,21 @@ impl CachedSession {
         aged || (is_follower && !self.is_follower)
     }
 
-    fn eviction_rank(&self, id: i32) -> (bool, usize, i32) {
-        (self.is_follower, self.last_use.lock().size, id)
+    fn eviction_rank(&self, id: i32) -> EvictionRank {
+        EvictionRank {
+            is_follower: self.is_follower,
+            size: self.last_use.lock().size,
+            id,
+        }
     }
+}
+
+/// The session with the lowest rank is evicted first. The fields are compared in their order.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct EvictionRank {
+    is_follower: bool,
+    size: usize,
+    id: i32,
 }
 
 /// The fetch session of one client: its partitions, and the epoch that its next request must have.
@@ -353,7 +365,12 @@ fn evict_session(
         let sessions = cache.iter();
         let evictable = sessions.filter(|(_, slot)| slot.may_be_evicted_for(is_follower));
         let (id, slot) = evictable.min_by_key(|(id, slot)| slot.eviction_rank(**id))?;
-        ((is_follower, size, 0) >= slot.eviction_rank(*id)).then_some(*id)
+        let new = EvictionRank {
+            is_follower,
+            size,
+            id: 0,
+        };
+        (new >= slot.eviction_rank(*id)).then_some(*id)
     });
     cache.remove(&victim?)
 }

@@ -18,8 +18,11 @@ use barnabas_replica::partition::parked_fetch::{Parking, SessionActivity};
 pub struct ReadConditions {
     pub version: i16,
     pub isolation_level: i8,
-    /// The id of the replica in both of its fields, and the broker epoch.
-    pub replica: (i32, i32, i64),
+    /// The id of the follower before version 15, and in later versions.
+    pub replica_id: i32,
+    pub replica_state_id: i32,
+    /// The broker epoch of the follower.
+    pub replica_epoch: i64,
     /// With an authorizer: the client's end of the connection, and the version of the ACLs.
     pub access: Option<(SocketAddr, u64)>,
     /// Whether the leader may direct the client to a follower. That depends on the fetches of

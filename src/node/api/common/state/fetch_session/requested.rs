@@ -59,17 +59,22 @@ pub(crate) fn forgotten_partitions(
     request: &FetchRequest,
     uses_topic_ids: bool,
 ) -> impl Iterator<Item = RequestedKey> {
-    let keys = move |topic: &ForgottenTopic| {
-        let key = if uses_topic_ids {
-            TopicKey::Id(TopicId(topic.topic_id.into()))
-        } else {
-            TopicKey::Name(topic.topic.as_str().into())
-        };
-        let indexes = topic.partitions.clone().into_iter();
-        indexes.map(move |index| RequestedKey {
-            topic: key.clone(),
-            index,
-        })
+    let topics = request.forgotten_topics_data.iter();
+    topics.flat_map(move |topic| forgotten_keys(topic, uses_topic_ids))
+}
+
+fn forgotten_keys(
+    topic: &ForgottenTopic,
+    uses_topic_ids: bool,
+) -> impl Iterator<Item = RequestedKey> {
+    let key = if uses_topic_ids {
+        TopicKey::Id(TopicId(topic.topic_id.into()))
+    } else {
+        TopicKey::Name(topic.topic.as_str().into())
     };
-    request.forgotten_topics_data.iter().flat_map(keys)
+    let indexes = topic.partitions.clone().into_iter();
+    indexes.map(move |index| RequestedKey {
+        topic: key.clone(),
+        index,
+    })
 }
