@@ -3,7 +3,7 @@
 use super::config::LogConfig;
 use barnabas_os::random;
 
-/// What decides about the next segment and the next index entry.
+/// The values that decide when the log starts a new segment, and when it adds an index entry.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct ActiveSegmentState {
     pub(super) bytes_since_index: u64,
@@ -13,13 +13,15 @@ pub(super) struct ActiveSegmentState {
     pub(super) jitter_ms: i64,
     /// Whether anything was appended since the last check for idle files.
     pub(super) had_appends: bool,
-    /// Whether the log synced every record at the last append. Reading its options takes a lock.
+    /// A copy of [`LogConfig::syncs_every_record`] from the last append, because reading the
+    /// options of the log takes a lock.
     pub(super) syncs_before_roll: bool,
     /// The base offset of a new segment that could not be started completely. Some of its files may
     /// exist, and a restart would end the active segment at this offset. So the roll must be
     /// completed or undone before the next append.
     pub(super) unfinished_roll_offset: Option<i64>,
-    /// The log end offset after a truncation, if no batch ends there because the log is compacted.
+    /// The log end offset, if a truncation has put it where compaction had removed the records, so
+    /// that no batch ends there. A segment that starts at this offset follows a gap.
     pub(super) end_in_gap: Option<i64>,
 }
 

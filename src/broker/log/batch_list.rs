@@ -73,7 +73,8 @@ fn size_of_all(batches: &[ListedBatch]) -> u64 {
 }
 
 impl BatchRange {
-    /// Adds the next batch if it is within the limits. Returns whether a further one may be.
+    /// Adds the next batch to `list` if it is within the limits. Returns whether there may be room
+    /// for another one.
     fn add(&self, batch: ListedBatch, list: &mut Vec<ListedBatch>) -> bool {
         let is_too_large =
             |first: &ListedBatch| batch.bytes.end - first.bytes.start > self.max_bytes;
@@ -104,7 +105,10 @@ impl LogReader {
             }
             Ok(None)
         });
-        // The aborted transactions of a deleted segment are no longer known.
+
+        // Retention may have deleted the segment during the search, together with its transaction
+        // index. The list would then show aborted batches as committed. A segment leaves the log
+        // before its files are deleted, so a check after the search detects that.
         if offset < self.local_start().0 {
             Ok(None)
         } else {
@@ -124,6 +128,8 @@ fn list_in(
     let may_have_aborted =
         range.marks_aborted && segments.iter().any(|it| !it.txn_index.is_empty());
     let mut batches = Vec::new();
+
+    // The positions in memory have no producer ids, which are needed to recognize aborted batches.
     if !may_have_aborted {
         list_recent(segment, range, &mut batches);
     }
@@ -196,6 +202,8 @@ fn list_headers(
             HEADER_LEN
         });
     }
+
+    // The loop may have stored the producer of one more batch, which did not fit into the list.
     producers.truncate(list.len());
     Ok(producers)
 }
@@ -216,6 +224,9 @@ fn mark_aborted(
             break;
         }
     }
+
+    // The transactions of one producer do not overlap. So a batch can only belong to the first
+    // aborted transaction of its producer that ends after it, which a binary search finds.
     aborted.sort_unstable_by_key(|it| (it.producer_id, it.last_offset));
     for (batch, producer) in batches.iter_mut().zip(producers) {
         let Some(producer) = *producer else {

@@ -36,7 +36,8 @@ pub struct Chunk {
     pub end_offset: i64,
     pub end_position: u64,
     pub max_timestamp_ms: i64,
-    /// The CRC-32C of all bytes. That of a batch covers neither its offset nor its epoch.
+    /// The CRC-32C of all bytes of the chunk. The checksums of its batches are not enough, because
+    /// they cover neither offsets nor leader epochs.
     pub checksum: u32,
 }
 
@@ -86,6 +87,10 @@ impl ClosedSegment {
                 end_offset = header.next_offset();
                 max_timestamp_ms = max_timestamp_ms.max(header.max_timestamp);
             }
+
+            // `len` is 0 if the window has no complete batch. If the window already reaches the end
+            // of the file, the file is cut short. Otherwise the next batch is larger than a chunk,
+            // and the window grows until it fits.
             match len {
                 0 if window >= rest => return Err(self.malformed("its last batch is incomplete")),
                 0 => window *= 2,
@@ -175,7 +180,9 @@ impl LogReader {
                 Some(largest @ 0..) => largest,
                 Some(_) | None => segment.modified_ms()?,
             };
-            // A deletion of the segment has also removed its list of aborted transactions.
+
+            // If the segment was deleted meanwhile, its transaction index is gone, and `aborted`
+            // may be incomplete. Such a copy would show aborted records as committed.
             Ok((!self.has_deleted_segment_of(base_offset)).then_some(closed))
         })
     }

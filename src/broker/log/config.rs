@@ -16,7 +16,8 @@ pub struct LogConfig {
     pub max_message_bytes: usize,
     /// The size limit of a batch after decompression.
     pub inflated_bytes_max: u64,
-    /// The memory of the node, which lowers that limit for new batches.
+    /// The memory of the node in bytes. On a small node, new batches get a lower limit than
+    /// `inflated_bytes_max`.
     pub node_bytes: u64,
     /// `max.decompressed.message.bytes`: the size limit of one record of a compressed batch.
     pub record_bytes_max: u64,
@@ -31,7 +32,7 @@ pub struct LogConfig {
     pub delete: bool,
     /// `retention.ms`; negative: unlimited.
     pub retention_ms: i64,
-    /// Nothing expires by age before this time, which a restore sets.
+    /// No segment is deleted for its age before this time. A restore from a backup sets it.
     pub retention_resumes_ms: i64,
     /// `retention.bytes`; negative: unlimited.
     pub retention_bytes: i64,
@@ -39,7 +40,8 @@ pub struct LogConfig {
     pub tiering: Option<Tiering>,
     /// `remote.log.delete.on.disable`.
     pub deletes_remote_part: bool,
-    /// Whether appends on a full disk take the space that tiered storage holds for its list.
+    /// Whether an append on a full disk may use the reserved space of the log directory. This is
+    /// set for `__remote_log_metadata`, whose records allow copied segments to be deleted.
     pub uses_reserve: bool,
     pub file_delete_delay_ms: i64,
     /// `delete.retention.ms`: how long a compacted log keeps tombstones and transaction markers.

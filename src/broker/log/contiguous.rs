@@ -70,8 +70,8 @@ impl Log {
         })
     }
 
-    /// Lets the range begin at this base offset at the earliest. The caller has synced the records below
-    /// it, and syncs the directory before it leaves a gap.
+    /// Shrinks the range so that it guarantees nothing below `base_offset`. The caller has synced
+    /// the records below that offset, and must sync the directory before it leaves a gap there.
     pub(super) fn allow_gaps_below(&mut self, base_offset: i64) -> Result<(), Fault> {
         let Some(range) = self.contiguous.filter(|it| it.first < base_offset) else {
             return Ok(());
@@ -85,6 +85,9 @@ impl Log {
     fn store_contiguous_range(&mut self, range: ContiguousRange) -> Result<(), Fault> {
         let disk = self.cache.disk();
         let path = range.path(&self.dir);
+
+        // A rename is atomic, so a crash leaves either the old range or the new one. The file is
+        // created if the log has no range yet, or if somebody has removed the file.
         let renamed = match self.contiguous {
             Some(old) => disk.rename(&old.path(&self.dir), &path),
             None => Err(ErrorKind::NotFound.into()),

@@ -30,6 +30,8 @@ impl Log {
         records: &Bytes,
         now_ms: i64,
     ) -> Result<Option<LogAppendInfo>, FollowerAppendError> {
+        // `write_plain_batches` skips the preparation that a single batch gets, so a due write of
+        // the leader epoch file happens here.
         self.with_reserve(|log| log.store_epochs_if_due(now_ms))?;
         let mut size = 0;
         let mut rolled = false;
@@ -38,6 +40,10 @@ impl Log {
             let batch = batch.map_err(FollowerAppendError::Corrupt)?;
             let header = batch.header(self.log_end_offset());
             first_offset.get_or_insert(header.base_offset);
+
+            // After a jump of the clock, each batch may have to close the segment first, so batches
+            // cannot share a write. Otherwise as many as possible are written together, and only a
+            // batch that needs more than a plain write reaches the code below.
             if clock_jumps::total_ms() != 0 {
                 rolled |= self.roll_if_aged_before(&header, now_ms)?;
             } else if let written @ 1.. = self.write_plain_batches(&records[size..], now_ms)? {
@@ -126,6 +132,9 @@ impl Log {
         now_ms: i64,
     ) -> Result<bool, FollowerAppendError> {
         let base_offset = batch.header(log_start).base_offset;
+
+        // A segment must not start above its first batch. The log has no readable records, so
+        // nothing is lost by starting it again at the base offset of the batch.
         self.truncate_fully_and_start_at(base_offset, now_ms)?
             .remove()?;
         let rolled = self.write_fetched_batch(batch, now_ms)?;
@@ -143,6 +152,9 @@ impl Log {
             AnyBatch::Current(batch) => parse_marker(&header, batch.records_bytes()),
             AnyBatch::Legacy(_) => None,
         };
+
+        // A control batch without a valid marker is stored like any other batch. The leader has it
+        // in its log, and a follower that refused it could never catch up.
         let marker = marker.unwrap_or_default();
         Ok(self.write_batch(&header, &[batch.bytes()], marker, now_ms)?)
     }

@@ -44,7 +44,11 @@ impl Log {
             return Ok(());
         }
         self.set_epochs(epochs);
-        // Before the directory is synced, writing the epoch costs no `fsync`.
+
+        // While the directory is not synced yet, the file is written without an `fsync`, so that is
+        // done at once. Otherwise it can wait (see the head of this file), unless the new epoch is
+        // lower than the latest one. The file may then have entries that are wrong, and a recovery
+        // would not correct them, so it must be written before the next batch.
         let is_new = !self.is_dir_durable();
         self.epoch_file.is_outdated |= is_new || latest > Some(epoch);
         if is_new {
@@ -83,8 +87,12 @@ impl Log {
         }
     }
 
-    /// Whether the next append writes the file. It does so somewhat ahead of the end of a segment,
-    /// because that is known before the batch, when the caller chooses a thread that may wait.
+    /// Whether the next append writes the file.
+    ///
+    /// The file must be complete when the segment is closed, but it is already written when the
+    /// segment is nearly full. The caller uses this function to decide whether an append needs a
+    /// thread that may wait for a sync, and at that time it is not known whether the batch will
+    /// close the segment.
     pub(super) fn is_epoch_file_due(&mut self, now_ms: impl FnOnce() -> i64) -> bool {
         // A flush that a response waits for must not fail for lack of space after the batch is written.
         let is_flush_near =
@@ -94,6 +102,7 @@ impl Log {
             || (self.has_unstored_epochs() && self.is_roll_near(now_ms(), i64::MAX))
     }
 
+    /// Whether a response to a producer may have to wait for a flush of this log.
     pub(super) fn flushes_for_responses(&self) -> bool {
         let config = self.config();
         config.flush_messages != i64::MAX || config.syncs_transactions
@@ -107,6 +116,8 @@ impl Log {
         }
     }
 
+    /// Whether the active segment is nearly full, or will exceed `segment.ms` within `lead_max_ms`
+    /// or half of `segment.ms`, whichever is shorter. If its age cannot be read, the answer is yes.
     pub(super) fn is_roll_near(&mut self, now_ms: i64, lead_max_ms: i64) -> bool {
         let config = self.config();
         let segment = Arc::clone(self.active_segment());
@@ -118,7 +129,8 @@ impl Log {
                 .unwrap_or(true)
     }
 
-    /// Whether so many further batches, with this size in all, can leave the segment nearly full.
+    /// Whether the active segment or one of its indexes may be nearly full after `batches` more
+    /// batches with `size` bytes in total. `size_max` is the size limit of the segment.
     pub(super) fn is_nearly_full_after(&self, batches: usize, size: u64, size_max: u64) -> bool {
         let segment = self.active_segment();
         let room = size_max.saturating_sub(segment.size() + size);
@@ -160,6 +172,9 @@ impl Log {
     }
 
     pub(super) fn write_epoch_file(&mut self, epochs: &LeaderEpochs) -> Result<(), Fault> {
+        // A directory that is not durable yet is synced before the next batch, together with this
+        // file (`sync_new_dir`), so a plain write is enough. A sync of the file system that is
+        // already running may miss this write, so the state goes back to `Unsynced`.
         let replace: WriteFile = if self.is_dir_durable() {
             Disk::write_atomically
         } else {

@@ -87,6 +87,8 @@ impl Excerpt {
             position += batch.bytes().len() as u64;
             end_offset = header.next_offset();
         }
+
+        // `write_at_end` does not change the size that readers see. This call sets it.
         segment.truncate_file(position)?;
         for transaction in aborted {
             segment.txn_index.append(*transaction)?;
@@ -112,6 +114,8 @@ impl Excerpt {
     /// Deletes the files. Responses that are being sent keep theirs open. Blocks on disk I/O.
     pub fn remove(&self) -> Result<(), Fault> {
         let files = self.segment.all_files().into_iter();
+
+        // Unlike `try_for_each`, this goes on after an error, and returns the first one.
         files
             .map(LazyFile::close_and_delete)
             .fold(Ok(()), Result::and)

@@ -47,7 +47,8 @@ pub struct FileLimits {
     slots: usize,
     /// Files that have lost their slot, and stay open until responses are sent from them.
     evicted: usize,
-    /// Files in slots whose descriptors are from the reserve of the node.
+    /// Files in slots that use the descriptors which the node keeps free for emergencies (see
+    /// `os/limits.rs`).
     reserved: usize,
 }
 
@@ -106,7 +107,8 @@ struct Slots {
     oldest: usize,
     /// The files that were in use when they lost their slot.
     evicted: Vec<Weak<File>>,
-    /// The files with reserved descriptors, oldest first. Connections have taken all others.
+    /// The files with reserved descriptors, oldest first. A file gets such a descriptor only when
+    /// all others are in use, usually by connections.
     reserved: VecDeque<CachedFile>,
 }
 
@@ -168,7 +170,10 @@ impl FileCache {
 
     fn has_too_many_evicted(&self) -> bool {
         let evicted = &mut self.slots.lock().evicted;
-        // Files with reserved descriptors are evicted as soon as a few others follow.
+
+        // If the last evicted file has a reserved descriptor and is still open, descriptors are
+        // scarce. The cache keeps only a few such files, so each further file in a response would
+        // soon be evicted too, and stay open beyond the cache's control.
         let newest = evicted.last().and_then(Weak::upgrade);
         if newest.is_some_and(|it| Shortage::shown_by(&it) != Shortage::None) {
             return true;
@@ -214,6 +219,7 @@ impl Slots {
         oldest
     }
 
+    /// Remembers an evicted file that a reader still holds, because its descriptor stays open.
     fn track_if_used(&mut self, evicted: Option<&Arc<File>>) {
         if let Some(used) = evicted.filter(|it| Arc::strong_count(it) > 1) {
             if self.evicted.len() == self.evicted.capacity() {
@@ -225,7 +231,8 @@ impl Slots {
 
     /// Empties the slot of a file in the cache, unless another file took the slot.
     fn empty_slot(&mut self, cached: &CachedFile) -> Option<Arc<File>> {
-        // The weak reference prevents that another file gets the same address.
+        // Comparing addresses is safe. The weak reference keeps the allocation alive, so no other
+        // file can get the same address.
         let is_it = |file: &mut Arc<File>| Arc::as_ptr(file) == cached.file.as_ptr();
         let file = self.files.get_mut(cached.slot)?.take_if(is_it)?;
         self.free.push(cached.slot);
@@ -241,7 +248,9 @@ fn is_open(file: &Weak<File>) -> bool {
 #[derive(Debug)]
 pub(crate) struct LazyFile {
     cache: Arc<FileCache>,
-    /// Held during a system call with the path. Since that can hang, it does not hold `state`.
+    /// Held during a system call that uses the path, so that no rename can come in between. Such a
+    /// call can hang on a bad disk, so it must not hold `state`, which readers of the open file
+    /// need.
     path_in_use: Mutex<()>,
     state: Mutex<FileState>,
 }
@@ -292,10 +301,14 @@ impl LazyFile {
         if let Some(file) = self.state.lock().readable() {
             return Ok(file);
         }
+
+        // `open` has no non-blocking form. The caller repeats its read on a thread that may wait.
         if !disk::may_block() {
             return Err(io::Error::from(io::ErrorKind::WouldBlock)).with_path(&self.path());
         }
         let (_in_use, path) = self.lock_path();
+
+        // Another thread may have opened the file while this one waited for the lock of the path.
         if let Some(file) = self.state.lock().readable() {
             return Ok(file);
         }
@@ -346,6 +359,9 @@ impl LazyFile {
         );
         let mut state = self.state.lock();
         self.close_in(&mut state);
+
+        // A reserved descriptor is never pinned. It has to return to the reserve soon, and only
+        // files in slots are closed to make room.
         if Shortage::shown_by(&file) == Shortage::None && self.cache.try_pin() {
             state.pinned = Some(Arc::clone(&file));
         } else {
@@ -392,7 +408,8 @@ impl LazyFile {
         ignore_missing(self.cache.disk.remove_file(&path)).with_path(&path)
     }
 
-    /// Renames the file; a missing one will be created with the new name. Readers are not affected.
+    /// Renames the file. If it does not exist, only the stored path changes, so that a later write
+    /// creates it under the new name. Readers are not affected.
     pub(crate) fn rename_if_exists(&self, new_path: PathBuf) -> Result<(), Fault> {
         self.rename_with(new_path, Disk::rename)
     }

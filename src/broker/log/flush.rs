@@ -38,13 +38,18 @@ impl Log {
         self.flush.recovery_point() < self.log_end_offset()
     }
 
-    /// Syncs all records and the names of their segments, except for those that an earlier roll has
-    /// synced. That does not raise the recovery point, because a running flush may have received the
-    /// error of these records.
+    /// Syncs all records and the names of their segments, except for the segments that an earlier
+    /// roll has synced.
+    ///
+    /// This does not raise the recovery point. The kernel reports a failed write to only one
+    /// `fsync`, so this one can succeed although a flush that runs at the same time has received an
+    /// error for the same records.
     pub(super) fn sync_before_roll(&mut self) -> Result<(), Fault> {
         let flush = self.begin_flush()?;
         let flush = flush.for_segments_from(self.flush.synced_by_roll);
         if let Err(fault) = flush.sync() {
+            // In the opposite case this sync has received the error, and a running flush will
+            // succeed without having stored the records. The flag makes `finish_flush` fail.
             self.flush.has_lost_writes |= !fault.is_transient() && !fault.is_not_found();
             return Err(fault);
         }
@@ -56,7 +61,13 @@ impl Log {
         if self.flush.has_lost_writes {
             return Err(io::Error::other("an earlier sync has failed")).with_path(&self.dir);
         }
+
+        // A recovery finds new leader epochs only in the batches that it reads. So the file must
+        // have all epochs before the recovery point passes their first batches.
         self.complete_epoch_file()?;
+
+        // After a truncation, the end of the flush may rightly lie beyond the log end.
+        // `record_success` then ignores the flush.
         if self.is_flush_valid(flush) {
             Invariant::RecoveryPointInLog
                 .check_order(flush.log_end.offset, self.log_end_offset())
@@ -95,8 +106,11 @@ impl Log {
         self.finish_flush(&flush)
     }
 
-    /// Keeps deleted segments from returning after a power loss. The checkpoint has no start offset
-    /// for a log that starts with its first segment.
+    /// Syncs the directory, so that deleted segments cannot return after a power loss.
+    ///
+    /// This is needed only if the log starts exactly with its first segment. The checkpoint of log
+    /// start offsets has no entry for such a log, so a segment that returned would be readable
+    /// again. A log that starts at offset 0 has deleted nothing.
     pub fn sync_deleted_segments(&self) -> Result<(), Fault> {
         if self.segments[0].base_offset < self.log_start_offset().max(1) {
             return Ok(());
@@ -115,6 +129,9 @@ impl Log {
         }
         let active = Arc::clone(self.active_segment());
         active.trim_and_release()?;
+
+        // An ordinary flush syncs the indexes of closed segments only, and the next start will
+        // trust the indexes of this one too.
         self.flush.add_closed_segment(active);
         let mut flush = self.begin_flush_with_resume_point()?;
         if flush.producer_snapshot.is_some() {
@@ -159,8 +176,13 @@ impl Log {
     /// Starts a flush that creates a resume point at the log end.
     pub fn begin_flush_with_resume_point(&self) -> Result<Flush, Fault> {
         let active = self.active_segment();
+
+        // A recovery keeps the index entries below a resume point, so they must be in the files
+        // before the flush syncs these.
         active.write_pending_index_entries()?;
         let flush = self.begin_flush()?;
+
+        // A recovery can start at the beginning of a segment without a resume point.
         if active.size() == 0 {
             return Ok(flush);
         }
@@ -196,6 +218,8 @@ impl Log {
 
     /// Removes the resume points that are not needed after `recovery_point` was checkpointed.
     pub(crate) fn finish_checkpoint(&mut self, recovery_point: i64) -> Result<(), Fault> {
+        // A recovery starts in the segment with the last record below the recovery point. If the
+        // recovery point is the base offset of a segment, that is the segment before it.
         let last = recovery_point.saturating_sub(1);
         let segment = &self.segments[floor_segment(&self.segments, last).unwrap_or(0)];
         let points = &mut self.flush.resume_points;
@@ -208,6 +232,9 @@ impl Log {
 
     fn remove_resume_point(&self, resume_point: LogPosition) -> Result<(), Fault> {
         let offset = resume_point.offset;
+
+        // A roll has started a segment at this offset since. The same file is now the producer
+        // snapshot of that segment, and must stay.
         if self.segments.iter().any(|one| one.base_offset == offset) {
             return Ok(());
         }

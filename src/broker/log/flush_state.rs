@@ -53,15 +53,19 @@ pub(super) struct FlushState {
     pub(super) synced_by_roll: i64,
     /// Counts closed segments, written snapshots and deletions of unsynced segments.
     change_count: u64,
-    /// A number of this log that changes with every truncation, unique in this process.
+    /// Changes with every truncation. No two logs of this process have the same value, so it also
+    /// changes when a move to another directory replaces the files of the log.
     pub(super) generation: u64,
     /// The position in the active segment up to which it is durable.
     durable_position: LogPosition,
     pub(super) resume_points: ResumePoints,
-    /// Whether a sync outside of a flush has failed. The kernel reports that to only one caller.
+    /// Whether the sync before a roll has failed. The kernel reports a failed write to only one
+    /// caller, so a flush that succeeds afterwards proves nothing.
     pub(super) has_lost_writes: bool,
 }
 
+/// The files that one flush has to sync. It is created and finished while the log is locked, and
+/// [`Flush::sync`] runs in between without that lock.
 #[derive(Debug)]
 pub struct Flush {
     active_files: Vec<(PathBuf, Arc<File>)>,
@@ -220,6 +224,9 @@ impl FlushState {
         let syncs_dir = new_names || self.unsynced_deletion.is_some();
         let closed = self.closed_segments.iter().map(|(_, it)| Arc::clone(it));
         let mut closed_segments: Vec<_> = closed.collect();
+
+        // `Flush::sync` needs the order of offsets. The list has the order in which segments were
+        // closed or re-indexed, which differs after a recovery or a truncation.
         closed_segments.sort_by_key(|it| it.base_offset);
         Ok(Flush {
             active_files: if dirty {
@@ -260,10 +267,15 @@ impl FlushState {
         if flush.generation != self.generation {
             return false;
         }
+
+        // Flushes can overlap and finish in any order, so positions only rise here.
         self.recovery_point = self.recovery_point.max(flush.log_end.offset);
         if flush.log_end.offset >= self.durable_position.offset {
             self.durable_position = flush.log_end;
         }
+
+        // The log was not locked during the sync. What was closed, written or deleted in that time
+        // has a higher number, and remains for the next flush.
         self.closed_segments
             .retain(|(number, _)| *number > flush.change_count);
         self.snapshots

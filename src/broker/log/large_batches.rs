@@ -1,5 +1,5 @@
-//! Lets one thread at a time decompress a large stored batch. Any consumer can cause that with a few
-//! bytes, on many connections.
+//! Lets only one thread at a time decompress a large stored batch. Any consumer can ask for that
+//! with a small request, and on many connections at once, which could use up the memory.
 
 use parking_lot::Mutex;
 

@@ -64,6 +64,8 @@ impl LeaderEpochs {
         let changes = |last: &EpochEntry| last.epoch != epoch.0 || start < last.start;
         let is_news = self.entries.last().is_none_or(changes);
         if is_news {
+            // Epochs and start offsets must both rise. An entry with a higher epoch, or one that
+            // starts at or after `start`, has no records in this log any more, and is removed.
             let stays = |entry: &EpochEntry| entry.epoch <= epoch.0 && entry.start < start;
             let keep = self.entries.iter().take_while(|entry| stays(entry)).count();
             self.entries.truncate(keep);
@@ -96,6 +98,10 @@ impl LeaderEpochs {
                 end_offset: log_end,
             };
         }
+
+        // An epoch ends where the next higher one starts. The log may have no entry for the
+        // requested epoch, if it has no records of that leader. The response then names the next
+        // lower epoch, so that the follower can compare that one (KIP-279).
         let above = self.entries.partition_point(|entry| entry.epoch <= epoch.0);
         let end_offset = self.entries.get(above).map_or(log_end, |next| next.start);
         let known = above.checked_sub(1).and_then(|at| self.entries.get(at));

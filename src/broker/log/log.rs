@@ -38,7 +38,9 @@ use barnabas_protocol::records::batch::{Batch, BatchHeader};
 use barnabas_protocol::records::control::ControlRecord;
 use barnabas_protocol::records::record::Records;
 
-/// By default, Java's producer retries a batch for two minutes, and librdkafka for five.
+/// How long a producer must have been silent before a node that is short of memory forgets it. This
+/// is far longer than producers retry a batch by default: two minutes in Java, and five in
+/// librdkafka.
 const SILENCE_MIN_MS: i64 = 30 * 60_000;
 
 /// The largest size of a control batch that is parsed as a transaction marker.
@@ -66,11 +68,11 @@ pub struct Log {
     pub(super) epoch_file: EpochFile,
     /// Set until the first append creates the directory of the log.
     pub(super) pending_creation: Option<PendingCreation>,
-    /// Set for a while after this node has taken over from another leader.
+    /// Present for a short time after this node has replaced another leader.
     pub(super) takeover: Option<Box<Takeover>>,
-    /// Set once the log start offset is independent of the first segment.
+    /// Present in a tiered log, whose log start offset can lie below its first local segment.
     pub(super) mark: Option<Mark>,
-    /// Set from the first roll on.
+    /// The segments that were written without a gap between them. Present from the first roll on.
     pub(super) contiguous: Option<ContiguousRange>,
 }
 
@@ -277,16 +279,20 @@ impl Log {
         Some(oldest_ms.saturating_add(after_ms))
     }
 
-    /// Notes the progress of the log, for [`Self::forget_silent_producers`]. A batch above the high watermark
-    /// is not acknowledged yet, so its producer may retry it for any time.
+    /// Records the time and the end of the committed records, from which
+    /// [`Self::forget_silent_producers`] later derives how long each producer has been silent.
+    ///
+    /// Batches above the high watermark do not count. They are not acknowledged yet, so their
+    /// producers may go on retrying them for any length of time.
     pub fn check_producers(&mut self, now_ms: i64, high_watermark: i64) {
         let end = self.log_end_offset().min(high_watermark);
         let deadline = now_ms - SILENCE_MIN_MS;
         self.producers.record_check((now_ms, end), deadline);
     }
 
-    /// Removes the producers whose last write is so long ago that none of them still retries it. One
-    /// that returns goes on with its next sequence, as after its expiry.
+    /// Removes the producers whose last write is so long ago that they no longer retry it. If such
+    /// a producer returns, it can continue with any sequence number, as after the expiry of its
+    /// state.
     pub fn forget_silent_producers(&mut self, now_ms: i64) {
         self.producers.remove_silent_since(now_ms - SILENCE_MIN_MS);
     }
@@ -326,6 +332,9 @@ impl Log {
         batch: ValidatedBatch<&[u8]>,
         context: AppendContext,
     ) -> Result<LogAppendInfo, AppendError> {
+        // The batch gets its offset before it is checked, because the header with that offset is
+        // what the checks and the write use. The log itself changes only in `write_batch`, so a
+        // rejected or duplicate batch uses up no offsets.
         let batch = context.place(batch, self.log_end_offset());
         let header = batch.header;
         record_ages::note_append(&self.partition, context.leader_epoch, header.base_offset);
@@ -346,6 +355,9 @@ impl Log {
             if let AppendDecision::Duplicate(known) =
                 decision.map_err(|fault| reject(fault.into()))?
             {
+                // The producer is retrying a batch whose response it has not received. It gets the
+                // offsets of the first attempt. That attempt may not be flushed yet, so the
+                // deadline of the flush applies to the retry too.
                 return Ok(LogAppendInfo {
                     first_offset: known.first_offset,
                     last_offset: known.last_offset,
@@ -368,7 +380,8 @@ impl Log {
         self.takeover = Some(Box::new(Takeover::at(now_ms)));
     }
 
-    /// Whether a batch has to wait for earlier ones that may be at the former leader.
+    /// Whether a batch of an unknown producer must be refused for now, because its earlier batches
+    /// may still be on their way to the former leader (see `producers/takeover.rs`).
     fn awaits_first_batch(&mut self, batch: &BatchHeader, context: AppendContext) -> bool {
         self.takeover.take_if(|it| it.is_over(context.now_ms));
         self.takeover.as_mut().is_some_and(|takeover| {
@@ -406,7 +419,8 @@ impl Log {
         self.with_reserve(|log| log.try_write_batch(header, pieces, marker, now_ms))
     }
 
-    /// Repeats a write for as long as the reserve can make space for it.
+    /// Runs `write`, and repeats it after a full disk for as long as reserved space can be released
+    /// for it. A failed write leaves the log unchanged, so repeating it is safe.
     pub(super) fn with_reserve<T>(
         &mut self,
         mut write: impl FnMut(&mut Self) -> Result<T, Fault>,
@@ -456,6 +470,11 @@ impl Log {
         let completed =
             marker.and_then(|marker| self.producers.transaction_completed_by(header, marker));
         let aborted = completed.as_ref().and_then(|done| done.to_aborted());
+
+        // The entry in the transaction index is written before the abort marker. Once the marker is
+        // visible, the last stable offset can pass the transaction, and a consumer must then find
+        // it in the index. Until then the entry does no harm, because no `read_committed` consumer
+        // reads that far. If the marker cannot be written, the entry is removed again.
         if let Some(aborted) = aborted {
             segment.txn_index.append(aborted)?;
         }
@@ -499,6 +518,10 @@ impl Log {
         if config.syncs_transactions && header.is_transactional() {
             self.flush.required_offset = header.next_offset();
         }
+
+        // The log end offset is published last. A reader that sees it also sees the size of the
+        // segment and the transaction that this batch has opened, so it cannot compute a last
+        // stable offset that is too high.
         self.update_producers(header, marker);
         self.shared.set_log_end(header.next_offset());
         Ok(())
@@ -511,6 +534,9 @@ impl Log {
         }
         match marker {
             Some(marker) => {
+                // The transaction becomes an unreplicated one here, before it stops being an open
+                // one at the end of this function. `LogReader::last_stable_offset` reads the two in
+                // the opposite order, and so finds it in at least one of them.
                 if let Some(completed) = self.producers.apply_marker(header, marker) {
                     self.shared
                         .add_unreplicated_txn(completed.first_offset, completed.last_offset);
@@ -555,6 +581,10 @@ impl Log {
             return Ok(false);
         }
         self.is_modified = true;
+
+        // The files follow in this order: the mark of a tiered log first, and then the leader
+        // epochs. If the epochs were cut first, a crash could leave a log start offset whose
+        // records have no epoch, and the epochs of remote records cannot be read from the disk.
         self.shared.set_log_start(offset);
         self.mark_new_start(offset)?;
         let mut epochs = self.epochs.clone();
@@ -572,6 +602,8 @@ impl Log {
     /// Removes the closed segments that lie completely below `offset` from the log and renames
     /// their files. The log start offset rises to the first remaining segment, if any is removed.
     pub fn delete_segments_below(&mut self, offset: i64) -> Result<DeletedFiles, Fault> {
+        // A segment lies completely below `offset` if the next one starts at or below it. The
+        // active segment has no next one, so it is never counted.
         let bases = self.segments.iter().skip(1);
         let count = bases.take_while(|next| next.base_offset <= offset).count();
         let segments: Vec<_> = self.segments.drain(..count).collect();
@@ -606,7 +638,9 @@ impl Log {
             self.flush.remove_segment(segment);
             for file in segment.all_files() {
                 file.release();
-                // A missing file is renamed, too, because a new segment may use its old name.
+
+                // The stored path changes even if the file does not exist. A new segment may get
+                // the same base offset, and the later removal must not delete a file of that one.
                 file.rename_for_deletion(with_suffix(&file.path(), layout::DELETED))?;
             }
             let path =
@@ -646,6 +680,9 @@ pub(super) fn parse_marker(header: &BatchHeader, records: &[u8]) -> Option<Optio
     if !header.is_control() || !header.has_producer_id() {
         return Some(None);
     }
+
+    // The parser needs header and records in one buffer. This copy is made only for control
+    // batches, which are small.
     let mut whole = header.to_bytes().to_vec();
     whole.extend_from_slice(records);
     let batch = Batch::parse(&whole).ok()?;

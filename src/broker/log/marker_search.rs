@@ -8,9 +8,11 @@ use super::segment::scan::HEADERS_CHUNK_BYTES;
 pub const CLOCK_DIFFERENCE_MAX_MS: u64 = 60_000;
 
 impl LogReader {
-    /// Whether a producer id and epoch have a marker with this base timestamp. Blocks on disk I/O.
+    /// Whether the log has a transaction marker of `producer`, which is a producer id with its
+    /// epoch, whose base timestamp is `timestamp`. Blocks on disk I/O.
     pub fn has_marker(&self, producer: (i64, i16), timestamp: i64) -> Result<bool, Fault> {
-        // With `LogAppendTime`, the indexes have the time of the leader.
+        // The coordinator has chosen the timestamp. With `LogAppendTime`, the indexes contain the
+        // time of the leader instead, whose clock may be behind, so the search starts earlier.
         let earliest = timestamp
             .saturating_sub_unsigned(CLOCK_DIFFERENCE_MAX_MS)
             .max(0);

@@ -22,6 +22,10 @@ impl Log {
     ) -> Vec<Result<LogAppendInfo, AppendError>> {
         let mut results = Vec::with_capacity(batches.len());
         let mut may_share = true;
+
+        // After a failed write, the later batches of an idempotent producer must not be tried. If
+        // the log does not know the producer yet, it would accept the next one with any sequence
+        // number, and could then never store the batch that has failed.
         let is_final = |(result, batch): (&Result<_, AppendError>, &BorrowedBatch<'_>)| match result
         {
             Err(AppendError::Fault(fault)) if !fault.is_transient() => true,
@@ -38,7 +42,9 @@ impl Log {
             match may_share.then(|| self.write_together(rest, context, &mut results)) {
                 Some(Ok(true)) => {}
                 Some(Ok(false)) | None => results.push(self.append_validated(*first, context)),
-                // On a nearly full disk, a later batch must not get the space that an earlier one fits.
+                // The shared write has failed, and has left the log unchanged. The first batches
+                // may still fit on a nearly full disk, so all are now tried one by one, in their
+                // order.
                 Some(Err(fault)) if fault.is_transient() => may_share = false,
                 Some(Err(fault)) => results.push(Err(fault.into())),
             }
@@ -54,6 +60,8 @@ impl Log {
         context: AppendContext,
         results: &mut Vec<Result<LogAppendInfo, AppendError>>,
     ) -> Result<bool, Fault> {
+        // A single batch gains nothing here, and the first batch of a leader epoch needs the
+        // preparation that `append_validated` does.
         if batches.len() == 1 || self.epochs.latest() != Some(context.leader_epoch) {
             return Ok(false);
         }
@@ -103,6 +111,9 @@ impl Log {
         if header.is_control() || header.is_transactional() {
             return false;
         }
+
+        // The producer state changes only after the write. So the first batch can be checked
+        // against it, but each later one only against the batch before it.
         match previous {
             None if header.has_producer_id() => {
                 let checked =
@@ -121,6 +132,10 @@ impl Log {
     /// The most batches that may be written before the log looks at its indexes again.
     pub(super) fn batches_for_one_write(&self) -> usize {
         let segment = self.active_segment();
+
+        // `should_roll` lets an empty segment take a batch of any size and age, and would say so
+        // for each batch of a shared write. So the first batch of a segment is written alone. After
+        // that, each batch can add an entry to both indexes.
         if !self.is_prepared() || segment.size() == 0 {
             return 0;
         }

@@ -18,6 +18,8 @@ impl Log {
         start_offset: i64,
         now_ms: i64,
     ) -> Result<(), Fault> {
+        // The sync comes last, because the steps before it write their files without one while the
+        // directory is new.
         self.create_if_pending()?;
         self.start_leader_epoch(epoch, start_offset)?;
         self.store_epochs_if_due(now_ms)?;
@@ -47,10 +49,11 @@ impl Log {
         self.is_dir_durable() && !self.epoch_file.is_outdated
     }
 
-    /// Whether an append in the latest leader epoch needs no sync, even if it starts a segment. The
-    /// clock is seldom read.
+    /// Whether an append in the latest leader epoch needs no sync, even if it starts a segment.
+    /// `now_ms` is a function because most calls do not need the time.
     pub fn appends_without_sync(&mut self, now_ms: impl Fn() -> i64) -> bool {
-        /// An append follows this check at once, but the clock of its producer may be ahead.
+        /// How far the check for a roll by age looks ahead. The append follows at once, but the
+        /// timestamps of its producer may be ahead of this node's clock.
         const LEAD_MS: i64 = 1000;
         let syncs_in_roll = self.active_state.syncs_before_roll
             && self.has_unsynced_records()
@@ -58,8 +61,9 @@ impl Log {
         !syncs_in_roll && self.is_dir_durable() && !self.is_epoch_file_due(now_ms)
     }
 
-    /// The first of some batches of `epoch` that may need a sync although
-    /// [`Self::appends_without_sync`] holds: for their new epoch, or for a roll.
+    /// Returns the index of the first batch that may need a sync although
+    /// [`Self::appends_without_sync`] holds, because it is the first in its leader epoch or starts
+    /// a segment. The caller must not append that batch or later ones on a worker thread.
     pub fn first_batch_that_may_sync(
         &mut self,
         headers: impl Iterator<Item = BatchHeader>,
@@ -81,6 +85,10 @@ impl Log {
             let stores_epoch =
                 is_epoch_new && self.is_nearly_full_after(count, size, config.segment_bytes);
             size += header.size() as u64;
+
+            // `should_roll` sees the indexes as they are now, so its answer is reliable only for as
+            // many batches as the indexes have room for. In doubt, a batch counts as one that
+            // syncs.
             stores_epoch || rolls.unwrap_or(true) || (count > 0 && count >= count_max)
         })
     }
@@ -89,7 +97,9 @@ impl Log {
         self.dir_durability == DirDurability::Durable
     }
 
-    /// Whether a power loss may leave the topic id empty, which fails the whole directory in Kafka.
+    /// Whether this process has created the directory and not synced it. A power loss could then
+    /// leave `partition.metadata` empty, and Apache Kafka takes a whole log directory offline when
+    /// it finds such a file.
     pub(super) fn has_unsynced_creation(&self) -> bool {
         self.is_dir_new && !self.is_dir_durable() && !self.is_creation_pending()
     }
@@ -108,7 +118,8 @@ impl Log {
         is_needed
     }
 
-    /// Records that this sync has succeeded. It does not count if the directory has changed since.
+    /// Records that the sync of the file system has succeeded. If a file of the directory was
+    /// written since [`Self::begin_dir_sync`], the state is `Unsynced` again, and stays so.
     pub(super) fn finish_dir_sync(&mut self) {
         if self.dir_durability == DirDurability::Syncing {
             self.dir_durability = DirDurability::Durable;
@@ -130,6 +141,9 @@ impl Log {
                 file.sync_data().with_path(&path)?;
             }
         }
+
+        // The first sync makes the names of the files durable, and the second the name of the
+        // directory itself.
         disk.sync_dir(&self.dir).with_path(&self.dir)?;
         if let Some(parent) = self.dir.parent() {
             disk.sync_dir(parent).with_path(parent)?;

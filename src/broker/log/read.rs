@@ -78,7 +78,9 @@ pub struct ReadRange {
     pub min_one_batch: bool,
 }
 
-/// The result for records whose file cannot join a response. It ends the wait for more bytes.
+/// The result for records whose file cannot be added to a response, because too many files are
+/// open. `on_older_segment` makes the fetch respond at once instead of waiting for more bytes, and
+/// the next fetch gets these records.
 const LEFT_TO_NEXT_RESPONSE: LookupResult = LookupResult::TooLarge(ReadableBytes {
     bytes: 0,
     on_older_segment: true,
@@ -232,7 +234,8 @@ impl SharedState {
         *self.epochs.write() = Arc::new(epochs);
     }
 
-    /// A copy, since all partitions of a topic would write to the count of one reference.
+    /// Returns a copy of the options. All partitions of a topic share one `Arc`, so cloning that
+    /// would make every core write to the same reference count.
     pub(super) fn config(&self) -> LogConfig {
         LogConfig::clone(&self.config.read())
     }
@@ -293,6 +296,10 @@ impl LogReader {
             return stable.max(self.log_start_offset());
         }
         let mut unreplicated = self.shared.unreplicated_txns.lock();
+
+        // A transaction limits the last stable offset until its marker is below the high watermark.
+        // Before that, a new leader could lack the marker, and the transaction would be open again.
+        // The entries are removed for good, which is why the high watermark must not decrease.
         unreplicated.retain(|_, last| *last >= high_watermark);
         self.shared
             .unreplicated_txn_count
@@ -374,6 +381,10 @@ impl LogReader {
         self.with_current_segments(|segments| {
             let first = floor_segment(segments, start_offset).unwrap_or(0);
             let mut found = Vec::new();
+
+            // A transaction is in the index of the segment that has its marker, which can be any
+            // later one. The search ends at an entry which shows that all transactions before
+            // `end_offset` had ended by then.
             for segment in &segments[first..] {
                 if segment
                     .txn_index
@@ -394,6 +405,9 @@ impl LogReader {
     ) -> Result<T, Fault> {
         loop {
             let segments = self.shared.segments();
+
+            // Each change of the list creates a new `Arc`. If the list is still the same, no other
+            // segment has replaced the missing file, and the error is returned.
             match look(&segments) {
                 Err(fault)
                     if fault.is_not_found() && !Arc::ptr_eq(&segments, &self.shared.segments()) => {
@@ -455,6 +469,9 @@ impl LogReader {
         } else {
             segment.with_recent_batches(|tail| tail.end_position_below(range.end_offset))?
         };
+
+        // `min_one_batch` is set until a response has its first records, whose file is always
+        // allowed.
         if !range.min_one_batch && !segment.log.may_join_response() {
             return Some(LEFT_TO_NEXT_RESPONSE);
         }
@@ -476,6 +493,8 @@ impl LogReader {
     /// Looks up records, reading the offset index and batch headers if needed. May block on the
     /// disk.
     pub fn locate(&self, range: &ReadRange) -> Result<LookupResult, Fault> {
+        // The range is checked before the search, and the log start offset again after a failure,
+        // because no lock keeps retention from deleting segments in between.
         if let Err(answer) = self.check_range(range) {
             return Ok(answer);
         }
@@ -581,6 +600,10 @@ impl LogReader {
             return Ok(slice.end_offset);
         };
         let end = slice.position + slice.len as u64;
+
+        // The sparse index yields an offset some batches after the end of the slice. For the list
+        // of aborted transactions that is harmless: a consumer ignores those that start after its
+        // records.
         let known = match segment.with_recent_batches(|tail| tail.base_offset_at(end)) {
             Some(offset) => Some(offset),
             None => segment.offset_index.offset_at_or_after(end)?,

@@ -100,6 +100,8 @@ pub(super) fn producers_at(
     let mut producers = Producers::default();
     let mut newest = None;
     for offset in snapshots.iter().copied().rev() {
+        // A snapshot describes the batches below its offset. One above `end` includes batches that
+        // must not count, and one at or below the log start offset describes only deleted records.
         if offset > end || offset <= log_start {
             continue;
         }
@@ -175,8 +177,9 @@ pub(super) fn remove_unused_snapshots(
     })
 }
 
-/// Removes snapshots above a truncation, and syncs the directory. A restored snapshot would mark
-/// indexes as durable that are written later.
+/// Removes the snapshots above the end of a truncated log, and syncs the directory. If a crash
+/// brought one back after new records had reached its offset, a recovery would take it for a resume
+/// point, and trust indexes that were never synced.
 pub(super) fn remove_snapshots_above(disk: Disk, dir: &Path, end_offset: i64) -> Result<(), Fault> {
     let all = list_snapshots(disk, dir)?;
     if remove_snapshots(disk, dir, &all, |offset| offset > end_offset)? {

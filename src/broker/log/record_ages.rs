@@ -47,7 +47,9 @@ struct Run {
 
 impl RecordAges {
     pub fn of(partition: &TopicPartition, log: &LogReader) -> Self {
-        // In this order, each value covers all that the values before it contain.
+        // No lock is held, so the order of these reads matters. A record gets its epoch and its run
+        // before the log end passes it, and a run is noted after the jumps that it counts. So the
+        // epochs and runs cover all records below `end_offset`, and `total_ms` covers all runs.
         Self((clock_jumps::total_ms() != 0).then(|| Snapshot {
             end_offset: log.log_end_offset(),
             epochs: log.epochs(),
@@ -64,6 +66,9 @@ impl RecordAges {
         };
         let epoch = known.epochs.epoch_at(offset);
         let added_ms = known.total_ms - known.runs.jumps_before_ms(epoch, offset);
+
+        // Timestamps of 0 and below mean "none" to some callers, so a positive one stays at least
+        // 1.
         timestamp_ms
             .saturating_sub(added_ms)
             .max(timestamp_ms.min(1))
@@ -71,7 +76,8 @@ impl RecordAges {
 }
 
 impl Runs {
-    /// The epoch of a deleted record is unknown.
+    /// The sum of the jumps before the record at `offset` was appended. `epoch` is `None` for a
+    /// deleted record, whose leader epoch is no longer known. The run of any epoch then matches.
     fn jumps_before_ms(&self, epoch: Option<LeaderEpoch>, offset: i64) -> i64 {
         let fits = |it: &&Run| it.first_offset <= offset && epoch.is_none_or(|own| own == it.epoch);
         self.0.iter().rfind(fits).map_or(0, |it| it.jumps_ms)

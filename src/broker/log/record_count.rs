@@ -54,6 +54,9 @@ impl LogReader {
         let within = offsets.end.min(batch.last_offset + 1) - offsets.start.max(batch.base_offset);
         let records = batch.header.map_or(whole, |it| it.records_count.into());
         let estimate = records.min(within).try_into().unwrap_or(0);
+
+        // The count is exact if the whole batch is in the range, or if each of its offsets has a
+        // record.
         if within == whole || records == whole {
             return Ok(estimate);
         }

@@ -9,7 +9,8 @@ use super::fault::Fault;
 use super::read::{LogReader, floor_segment};
 use super::segment::scan::{SEARCH_CHUNK_BYTES, ScannedBatch};
 
-/// After this many transaction markers in a row, the last one stands for the next record.
+/// Limits the search. After this many markers or empty batches in a row, the timestamp of the next
+/// batch is returned, whatever that batch contains.
 const MARKERS_MAX: usize = 100;
 
 impl LogReader {

@@ -29,8 +29,9 @@ pub struct History {
 }
 
 impl History {
-    /// Forgets the epochs and sequences of producers, and keeps their open transactions. A restored
-    /// coordinator gives out epochs that the log would take for fenced ones.
+    /// Removes the producers without an open transaction, and sets the epoch of the others to 0.
+    /// After a restore from a backup, the transaction coordinator may give out lower epochs than
+    /// the log has seen, and the log would fence these producers.
     pub fn forget_producers(&mut self) {
         let mut producers = snapshot::decode_snapshot(&self.producers).unwrap_or_default();
         producers.retain(|it| it.txn_first_offset >= 0);
@@ -85,8 +86,9 @@ impl Log {
         })
     }
 
-    /// Stores a start that is about to rise above the first leader epoch. Without a mark, a crash
-    /// would leave a log that looks as if Apache Kafka had tiered it.
+    /// Stores a new log start offset in the mark of a tiered log, before the leader epochs are cut
+    /// to it. A log without a mark whose leader epochs start below its first segment looks as if
+    /// Apache Kafka had tiered it (see `dirs/tiered.rs`).
     pub(super) fn mark_new_start(&mut self, log_start: i64) -> Result<(), Fault> {
         if self.mark.is_none()
             && (self.config().tiering.is_none() || self.pending_creation.is_some())
@@ -107,6 +109,9 @@ impl Log {
     fn replace_mark(&mut self, new: Mark) -> Result<(), Fault> {
         let disk = self.cache.disk();
         let path = new.path(&self.dir);
+
+        // The directory is synced even if the name stays the same, because an earlier call may have
+        // failed between the rename and the sync.
         match self.mark {
             Some(old) if old == new => {}
             Some(old) => disk.rename(&old.path(&self.dir), &path).with_path(&path)?,
@@ -153,6 +158,10 @@ impl Log {
             self,
             self.segments[count].base_offset,
         ))?;
+
+        // The mark is durable before the first segment is renamed. If a crash brings back some of
+        // the segments, the recovery removes all that lie below the mark, instead of taking the
+        // missing ones for a hole and ending the log there.
         self.store_mark(LocalStart(self.segments[count].base_offset))?;
         let segments: Vec<_> = self.segments.drain(..count).collect();
         self.shared.set_segments(self.segments.clone());
@@ -172,8 +181,9 @@ impl Log {
         self.store_epochs(epochs)
     }
 
-    /// Gives up the remote part of a topic that was switched off. A topic may also lack its option
-    /// because the metadata was rebuilt, and then keeps that part.
+    /// Gives up the remote records of a topic whose tiering was switched off, if
+    /// `remote.log.delete.on.disable` allows that. Otherwise they stay: the topic may have lost
+    /// `remote.storage.enable` only because the cluster metadata was rebuilt.
     pub fn end_tiering(&mut self) -> Result<(), Fault> {
         let config = self.config();
         let may_end = config.deletes_remote_part || !self.reader().has_remote_part();
@@ -198,7 +208,8 @@ impl Log {
             return self.mark_deleted(Vec::new());
         }
         match self.skip_history(history, now_ms) {
-            // The leader refuses the log start offset again, which leads to another attempt.
+            // The log is empty at its start again. The leader will answer the next fetch from there
+            // as it has answered the last one, which leads to another attempt.
             Err(fault) if fault.is_transient() => {
                 self.truncate_fully_and_start_at(history.log_start, now_ms)
             }
@@ -210,6 +221,11 @@ impl Log {
         let log_start = history.log_start;
         let end = history.end_offset;
         let disk = self.cache.disk();
+
+        // The steps are ordered for a crash. Once the mark is stored, a recovery removes all files
+        // below `end`, and restarts the log at its log start offset unless it finds a segment at
+        // `end`. That segment is created last, after the leader epochs and the producers that it
+        // needs are durable.
         self.store_mark(LocalStart(end))?;
         let mut epochs = LeaderEpochs::load(history.epochs.iter().copied());
         epochs.truncate_from_end(end);

@@ -48,6 +48,8 @@ impl ResumePoints {
         recovery_point: i64,
         segment_base: i64,
     ) -> Vec<LogPosition> {
+        // A recovery uses only the newest resume point at or below the recovery point, and only if
+        // that is in the segment where it starts. Those above the recovery point are needed later.
         let is_below = |one: &&LogPosition| one.offset <= recovery_point;
         let newest = self.0.iter().rfind(is_below).copied();
         let (obsolete, stay) = self.0.iter().partition(|one| {

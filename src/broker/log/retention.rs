@@ -99,6 +99,9 @@ pub fn plan_retention(
     });
     if let Some(bytes) = limits.bytes {
         let size: u64 = planner.remaining.iter().map(|segment| segment.size).sum();
+
+        // As in Kafka, a segment is deleted only if the log still has at least `retention.bytes`
+        // without it.
         let mut excess = size.checked_sub(bytes);
         planner.take_while(DeletionReason::Size, |segment, _| {
             excess = excess.and_then(|excess| excess.checked_sub(segment.size));
@@ -158,6 +161,8 @@ impl Planner<'_> {
         let age_ms = limits.age_ms?;
         self.is_deletable(oldest, self.remaining.len() == 1)
             .then(|| {
+                // A segment expires when its age exceeds the limit, which is one millisecond after
+                // it reaches the limit.
                 oldest
                     .largest_timestamp_ms
                     .saturating_add(age_ms)
@@ -234,6 +239,10 @@ impl Log {
         let has_more = plan.segments_to_delete.len() > DELETED_SEGMENTS_MAX;
         plan.segments_to_delete.truncate(DELETED_SEGMENTS_MAX);
         let mut is_rolled_without_space = false;
+
+        // A log always has an active segment, whose name preserves the log end offset. So if all
+        // segments have expired, an empty one is started first. An ordinary roll writes indexes and
+        // a snapshot, so a full disk gets a roll that only creates empty files.
         if plan.segments_to_delete.len() == segments.len() {
             let rolled = self.roll(self.log_end_offset(), now_ms).or_else(|fault| {
                 is_rolled_without_space = fault.is_disk_full();
@@ -244,7 +253,9 @@ impl Log {
                 }
             });
             match rolled {
-                // The closed segments need no new file, and their deletion may be what is missing.
+                // The active segment stays for now. The closed ones can be deleted without a new
+                // file, and that may free what the roll has lacked, so the next check is due at
+                // once.
                 Err(fault) if fault.is_transient() && segments.len() > 1 => {
                     plan.segments_to_delete.pop();
                     plan.next_check_ms = Some(now_ms);
@@ -257,7 +268,9 @@ impl Log {
             None => self.mark_deleted(Vec::new())?,
         };
         if is_rolled_without_space && self.reader().size() == 0 {
-            // The incomplete segment must not return below later records.
+            // That roll has not completed the files of the old segment. If a power loss brought the
+            // segment back, a recovery could end the log there, before newer records. So the next
+            // append must first sync the directory, which makes the deletion durable.
             self.dir_durability = DirDurability::Unsynced;
         }
         Ok(RetentionResult {
@@ -289,6 +302,11 @@ impl Log {
             largest_timestamp_ms: i64::MAX,
         });
         let mut segments: Vec<SegmentStats> = stats.collect();
+
+        // Reading the age of a segment can cost disk I/O. Each segment therefore starts with a
+        // timestamp that never expires, and the real ones are read from the front. `known` is the
+        // number of segments that need no more reads. The plan is final once it stops at such a
+        // segment. Otherwise `known` at least doubles, so the plan is computed only a few times.
         let mut known = 0;
         let ages = RecordAges::of(&self.partition, &self.reader());
         loop {

@@ -17,7 +17,8 @@ use barnabas_protocol::records::batch::BatchHeader;
 /// The maximum size of a segment: an index entry stores positions as signed 32-bit integers.
 const SEGMENT_BYTES_MAX: u64 = i32::MAX as u64;
 
-/// What follows a roll. A segment that goes needs no complete indexes, epochs and snapshot.
+/// Whether the segment that a roll closes stays in the log. If it is deleted right afterwards, the
+/// roll need not complete its indexes, the leader epoch file and the producer snapshot.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum OldSegment {
     Stays,
@@ -38,12 +39,16 @@ impl Log {
         let size = segment.size();
         let incoming = bytes_before + header.size() as u64;
         let relative = header.last_offset() - segment.base_offset;
+
+        // Index entries store offsets relative to the base offset of the segment in 31 bits.
         if relative > i64::from(i32::MAX) {
             return Ok(true);
         }
         if self.active_state.unfinished_roll_offset.is_some() {
             return Ok(true);
         }
+
+        // An empty segment takes any batch, because a new segment would be no better.
         if size == 0 {
             return Ok(false);
         }
@@ -122,8 +127,12 @@ impl Log {
         Ok(is_aged)
     }
 
-    /// Where a segment for this batch begins. Offsets that the leader has compacted away belong inside
-    /// it, so that a gap between two segments reveals a power loss (see `contiguous`).
+    /// The base offset of a new segment for this batch.
+    ///
+    /// A follower of a compacted log can get a batch that starts above its log end. The segment
+    /// still starts at the log end, so that the missing offsets lie inside it, and a gap between
+    /// two segments remains a sign of a power loss (see `contiguous`). That is not possible if the
+    /// index cannot store the distance, or if the empty active segment already starts there.
     pub(super) fn base_offset_for(&self, header: &BatchHeader) -> i64 {
         let end = self.log_end_offset();
         if header.last_offset() - end > i64::from(i32::MAX) || self.active_segment().size() == 0 {
@@ -146,9 +155,14 @@ impl Log {
         let config = self.config();
         self.is_modified = true;
         let old = Arc::clone(self.active_segment());
+
+        // The active segment already starts at this offset, so it is empty.
         if old.base_offset == base_offset {
             return Ok(());
         }
+
+        // An earlier roll may have failed and left files behind. At the same offset they are
+        // reused. At any other offset they would look like a segment after a restart.
         if self.active_state.unfinished_roll_offset != Some(base_offset) {
             self.undo_unfinished_roll()?;
         }
@@ -156,8 +170,11 @@ impl Log {
         if fate == OldSegment::Stays {
             self.complete_epoch_file()?;
             let leaves_gap = !self.continues_at(base_offset);
-            // A log that syncs every record never has records behind lost ones. And before a gap, no
-            // recovery could detect whether a power loss has widened it.
+
+            // In two cases the old segment is synced before the new one exists. A log that syncs
+            // every record must never have durable records behind lost ones. And if the new segment
+            // follows a gap, a recovery could not tell whether a power loss has made that gap
+            // wider.
             if (config.syncs_every_record() || leaves_gap) && self.has_unsynced_records() {
                 self.sync_before_roll()?;
                 has_synced = true;
@@ -175,6 +192,9 @@ impl Log {
             base_offset,
             config.segment_index_bytes,
         )?;
+
+        // This is set before the first file is created, and is cleared only by the new state at the
+        // end of this function or by removing the files.
         self.active_state.unfinished_roll_offset = Some(base_offset);
         if let Err(fault) = self.start_segment(&old, &new, fate) {
             // If removing the new segment fails, too, the next append completes the roll first.
@@ -197,6 +217,7 @@ impl Log {
         new: &Segment,
         fate: OldSegment,
     ) -> Result<(), Fault> {
+        // Files with these names may remain from a roll that has failed.
         new.truncate_file(0)?;
         new.clear_indexes();
         new.txn_index.reset()?;

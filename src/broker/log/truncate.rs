@@ -13,7 +13,8 @@ use super::segment::Segment;
 use barnabas_base::invariant::Invariant;
 use barnabas_os::disk::OpenMode;
 
-/// The descriptors for the files of a segment, a directory, a snapshot and two checkpoints.
+/// The file descriptors that a truncation may need at once: for the files of a segment, a
+/// directory, a snapshot and two checkpoints.
 const TRUNCATION_DESCRIPTORS: usize = 8;
 
 impl Log {
@@ -27,7 +28,9 @@ impl Log {
         Ok(batch.map_or(offset, |batch| batch.base_offset.min(offset)))
     }
 
-    /// Fails if a truncation would now run out of descriptors halfway. Nothing is reserved.
+    /// Fails if the process has too few free descriptors for a truncation, which must not fail
+    /// halfway. The descriptors are opened and closed again, so others can still take them
+    /// afterwards.
     pub fn check_descriptors_for_truncation(&self) -> Result<(), Fault> {
         // The directory of an empty log may not exist yet.
         let dir = self.dir.parent().unwrap_or(&self.dir);
@@ -50,9 +53,15 @@ impl Log {
         }
         self.is_modified = true;
         self.undo_unfinished_roll()?;
+
+        // Readers do not lock the log. The lower offsets are therefore published before any file
+        // shrinks, so that readers stop asking for the removed records before these disappear.
         self.flush.truncate_to(offset);
         self.shared.set_durable(self.flush.recovery_point());
         self.shared.set_log_end(offset);
+
+        // The segment that starts exactly at `offset` stays and becomes empty. The check above
+        // guarantees that at least one segment stays.
         let keep = self
             .segments
             .partition_point(|segment| segment.base_offset <= offset);
@@ -70,8 +79,10 @@ impl Log {
             .recent_batch_count
             .saturating_sub(active.drop_recent_batches(true));
         active.truncate_to(offset)?;
-        // Otherwise a crash could restore the batches without their leader epochs, and no leader
-        // would find that they differ from its own.
+
+        // The shorter file is synced before the leader epochs are cut. Otherwise a power loss could
+        // bring the batches back without their epochs. They would then pass for records of an
+        // earlier epoch, and no leader would find that they differ from its own.
         let file = active.log.open_for_writing()?;
         file.sync_data().with_path(&active.log.path())?;
         self.shared
@@ -80,7 +91,10 @@ impl Log {
             self.store_mark(mark.local_start)?;
         }
         self.active_state = ActiveSegmentState::new(&self.config(), now_ms);
-        // A batch that cannot be read counts as missing, which only costs a sync at the next roll.
+
+        // In a compacted log, no batch may end at `offset`. The next roll then leaves a gap, and
+        // must record that. A batch that cannot be read counts as missing, which only costs that
+        // roll a sync.
         if offset > active.base_offset && !matches!(active.find_batch(offset - 1), Ok(Some(_))) {
             self.active_state.end_in_gap = Some(offset);
         }
@@ -98,6 +112,9 @@ impl Log {
         self.create_if_pending()?;
         self.is_modified = true;
         self.undo_unfinished_roll()?;
+
+        // The mark of a tiered log gets the new start before the segments go, so that a crash in
+        // between does not bring back the old one.
         if offset > self.log_start_offset() {
             self.mark_new_start(offset)?;
         }
@@ -128,7 +145,9 @@ impl Log {
 
     fn store_truncated_epochs(&mut self, epochs: LeaderEpochs) -> Result<(), Fault> {
         match self.store_epochs(epochs.clone()) {
-            // The file is as after a crash at this point, and is written before the next batch.
+            // The file keeps epochs that the log no longer has, as it would after a crash at this
+            // point, and a recovery removes those. It is also marked as outdated, so it is written
+            // before the next batch.
             Err(fault) if fault.is_transient() => self.set_epochs(epochs),
             stored => stored?,
         }
@@ -145,6 +164,9 @@ impl Log {
         if epochs.truncate_from_end(end) {
             self.store_truncated_epochs(epochs)?;
         }
+
+        // The producer state cannot be undone batch by batch. It is built again from the newest
+        // snapshot that remains and the batches after it.
         rebuild_producers::remove_snapshots_above(self.cache.disk(), &self.dir, end)?;
         self.producers = rebuild_producers::rebuild_producers(self, now_ms)?;
         self.shared.clear_unreplicated_txns();

@@ -69,7 +69,8 @@ impl ValidatedBatch {
 }
 
 impl ValidatedBatch<&[u8]> {
-    /// The same batch with a share in `source`, from which it has borrowed its records.
+    /// Converts the borrowed records to a reference-counted slice of `source`, from which they must
+    /// have been borrowed. Nothing is copied.
     pub fn shared_with(self, source: &Bytes) -> ValidatedBatch {
         self.with_records(source.slice_ref(self.records))
     }
@@ -115,7 +116,8 @@ pub fn validate_batch(
     validate_within(records, context, u64::MAX)
 }
 
-/// Like [`validate_batch`], but returns `None` in place of handling more than `inflated_bytes`.
+/// Like [`validate_batch`], but gives up and returns `None` if the records have more than
+/// `inflated_bytes`, before or after decompression.
 pub fn validate_if_small(
     records: &Bytes,
     context: &ValidationContext<'_>,
@@ -140,7 +142,9 @@ fn validate_within(
 ) -> Result<ValidatedBatch, Rejection> {
     let batch = Batch::parse_without_offset_check(records).map_err(Rejection::new)?;
     let checked = check_batch(&batch, context, inflated_bytes)?;
-    // Kafka intends to renumber such a batch (KAFKA-9080), and some clients rely on it.
+
+    // Some clients send compressed batches whose records are not numbered 0, 1, 2 and so on. Kafka
+    // intends to renumber those (KAFKA-9080), so such a batch is rebuilt with its own codec.
     let same = batch.header.codec().ok().filter(|_| checked.has_gaps);
     let validated = match required_compression(&batch.header, context)
         .or_else(|| same.map(Compression::from))
@@ -148,6 +152,8 @@ fn validate_within(
         Some(other) => recompress(&batch, other, context)?,
         None => keep_records(&batch, checked.max_timestamp, context).shared_with(records),
     };
+
+    // The size is checked a second time, because another codec can make the batch larger.
     check_stored_size(validated.records.len(), context).map(|()| validated)
 }
 
@@ -264,8 +270,11 @@ fn check_records(
     }
 }
 
-/// The size limit of the records after decompression. A check keeps at most a window of Zstandard
-/// or a block of Snappy, so a node that can spare those allows every size that clients can read.
+/// The size limit of the records after decompression.
+///
+/// A batch that will be compacted or recompressed has to fit into memory. Any other batch is only
+/// checked as a stream, which keeps at most a window of Zstandard or a block of Snappy in memory. A
+/// node that can spare the largest window therefore allows every size that clients can read.
 fn inflated_bytes_max(header: &BatchHeader, context: &ValidationContext<'_>) -> u64 {
     let config = context.config;
     if config.compact || required_compression(header, context).is_some() {
@@ -277,7 +286,8 @@ fn inflated_bytes_max(header: &BatchHeader, context: &ValidationContext<'_>) -> 
     }
 }
 
-/// Recompression and compaction keep up to four copies of all records of a batch.
+/// The size limit for records that are loaded as a whole. It is a small part of the node's memory,
+/// because recompression and compaction keep up to four copies of them.
 fn loaded_bytes_max(context: &ValidationContext<'_>) -> u64 {
     let config = context.config;
     let of_node = match context.origin {
@@ -442,6 +452,9 @@ fn keep_records<'a>(
         }
     };
     header.set_timestamp_type(context.config.timestamp_type);
+
+    // The checksum covers these fields. Most producers have set them correctly, which saves a
+    // second pass over the records.
     if header != batch.header {
         header.set_checksum(batch.records_bytes());
     }

@@ -24,7 +24,8 @@ pub(crate) struct ClosedSegment {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct ObsoleteMarkers {
     pub(crate) bytes: u64,
-    /// From then on, a compaction removes each of them or sets its delete horizon.
+    /// The time from which another compaction has an effect on these markers: it removes each of
+    /// them, or sets its delete horizon.
     pub(crate) due_ms: i64,
 }
 
@@ -107,6 +108,9 @@ pub(crate) fn cleanable_range(
         config.min_lag_ms > 0 && one.newest_ms > offsets.now_ms.saturating_sub(config.min_lag_ms)
     };
     let young = dirty.iter().find(too_young);
+
+    // Compaction stops at the first of three places: an open transaction, whose outcome is not
+    // known yet, the active segment, and a segment that `min.compaction.lag.ms` still protects.
     let limit = offsets
         .last_stable
         .min(offsets.active_base)

@@ -63,6 +63,11 @@ impl CleanedTxns {
     ) -> MarkerDecision {
         self.advance_to(header.last_offset());
         let id = header.producer_id;
+
+        // A marker must stay for as long as a batch of its transaction does, because consumers need
+        // it to end that transaction. A compaction removes aborted batches, but their marker
+        // becomes obsolete only in the next one, which no longer sees any of them. An empty control
+        // batch is a marker whose record an earlier compaction has removed.
         let (kept, aborted) = match marker {
             None if header.records_count == 0 => (false, None),
             None => (true, None),
@@ -83,6 +88,8 @@ impl CleanedTxns {
         }
     }
 
+    /// Makes the aborted transactions that start at or below `offset` the current ones of their
+    /// producers.
     fn advance_to(&mut self, offset: i64) {
         while let Some(next) = self.ahead.first_entry() {
             if next.key().0 > offset {

@@ -155,6 +155,7 @@ impl LogReader {
     }
 }
 
+/// Compacts the part of a log that `job` names. Blocks on disk I/O.
 pub fn clean_log(mut job: CleaningJob<'_>) -> Result<CompactionStats, CleaningError> {
     let reader = job.log.lock().reader();
     let segments = reader.segment_files();
@@ -165,13 +166,20 @@ pub fn clean_log(mut job: CleaningJob<'_>) -> Result<CompactionStats, CleaningEr
         stats.end_offset = job.range.first_dirty;
         return Ok(stats);
     }
-    // A loss of power must not take the records and markers for whose sake older records are removed.
+
+    // Compaction removes a record because a newer record or an abort marker follows, and its result
+    // is synced. If a power loss then took that newer record, the key would have no value at all.
+    // So the log is flushed first.
     if job.log.lock().recovery_point() < reader.log_end_offset() {
         (job.flush)()?;
     }
     let map = build_offset_map(&mut job, &reader, closed, &mut stats)?;
     stats.map_utilization = map.utilization();
     stats.end_offset = map.latest_offset() + 1;
+
+    // The map may have become full before `end`. All segments with offsets that it covers are
+    // rewritten, including those compacted earlier, whose keys may have newer values now.
+    // `segments[below]` exists, because the active segment is not among the closed ones.
     let below = closed.partition_point(|segment| segment.base_offset < stats.end_offset);
     let mut rest = &closed[..below];
     let beyond = segments[below].base_offset;
@@ -221,7 +229,8 @@ pub fn clean_log(mut job: CleaningJob<'_>) -> Result<CompactionStats, CleaningEr
     Ok(round.stats)
 }
 
-/// Keeps a recovery from taking the gaps of this compaction for holes.
+/// Records durably that segments below `base_offset` may have gaps between them. Otherwise a
+/// recovery would take the gaps of this compaction for the work of a power loss.
 fn allow_gaps_below(log: &Mutex<Log>, base_offset: i64) -> Result<(), Fault> {
     let mut log = log.lock();
     log.allow_gaps_below(base_offset)?;
@@ -328,6 +337,9 @@ impl OffsetMapBuilder<'_> {
             return Ok(true);
         }
         let count = u64::try_from(header.records_count).unwrap_or(0);
+
+        // The keys of an aborted batch stay out of the map. An aborted record must not replace the
+        // committed value of its key.
         if self.txns.on_data_batch(&header) {
             self.stats.map_records_read += count;
             return Ok(true);
@@ -410,6 +422,10 @@ fn clean_group(
     next: i64,
 ) -> Result<(), CleaningError> {
     let last = group.last().expect("a group has a segment");
+
+    // The producers are read again for each group, because appends go on during a compaction. A
+    // producer's last batch only moves forward, so an outdated copy at worst keeps a header that is
+    // no longer needed.
     let (cleaned, disk) = {
         let log = job.log.lock();
         round.producers = log.producers.last_records();
@@ -432,6 +448,9 @@ fn clean_group(
         let _ = cleaned.remove_files();
         return Err(unfinished);
     }
+
+    // The log was not locked while the new segment was written. If retention or a move has changed
+    // the old segments meanwhile, nothing is replaced, and the new files are removed.
     let (replaced, dir) = {
         let mut log = job.log.lock();
         (log.replace_segments(group, &cleaned)?, log.dir.clone())
@@ -442,6 +461,9 @@ fn clean_group(
     };
     // The `.swap` files are durable, so the old ones may go even if a later step fails.
     (job.on_replaced)(deleted);
+
+    // The old files must be gone for good before the new ones lose their suffix. After a crash,
+    // only that suffix makes a recovery remove the old segments that overlap with the new one.
     disk.sync_dir(&dir).with_path(&dir)?;
     let dir = {
         let log = job.log.lock();
@@ -474,6 +496,7 @@ fn write_group(
         round.keeps_legacy_tombstones = segment.modified_ms()? > round.legacy_horizon_ms;
         let mut scan = segment.scan_from(0, job.memory.io_bytes.max(IO_BYTES_MIN))?;
         while let Some(found) = segment.next_batch(&mut scan)? {
+            // A rewritten batch gets a new checksum, which would make damaged records look intact.
             let checked = scan.check_crc(&found);
             checked.map_err(|stop| stop.into_fault(segment.log.path()))?;
             let written = round.batch(segment, &mut scan, &found, &mut out)?;
@@ -489,7 +512,8 @@ fn write_group(
 }
 
 impl SegmentCleaner<'_> {
-    /// Returns `written` for the marker of a transaction that has lost all its batches, and otherwise 0.
+    /// Returns the `written` size of a batch if it is the marker of a transaction that has no other
+    /// batch left in the new segments, and otherwise 0.
     fn obsolete_marker_bytes(&mut self, found: &ScannedBatch, written: u64) -> u64 {
         match found
             .header
@@ -647,6 +671,8 @@ impl SegmentCleaner<'_> {
     /// Whether the time has come to remove the tombstones or the marker of a batch.
     fn is_past_horizon(&self, header: &BatchHeader) -> bool {
         header.delete_horizon_ms().is_some_and(|horizon_ms| {
+            // Jumps of the clock since the horizon was set bring it closer. The batch does not
+            // store when that was, but the horizon was then `delete.retention.ms` ahead.
             let set_at_ms = horizon_ms.saturating_sub(self.delete_retention_ms);
             horizon_ms.saturating_sub(clock_jumps::since_ms(set_at_ms)) <= self.expired_until_ms
         })
@@ -676,6 +702,8 @@ fn is_record_retained(
     key: Option<&[u8]>,
     is_needed: bool,
 ) -> bool {
+    // The map does not cover this offset, so the record stays for a later compaction. That includes
+    // a tombstone, which must not go before the older values of its key.
     if offset > map.latest_offset() {
         return true;
     }

@@ -109,6 +109,9 @@ pub(crate) fn filter_batch(
         let timestamp = header.record_timestamp(record.timestamp_delta);
         builder.append_record(record.offset_delta, timestamp, &record);
     }
+
+    // The last sequence number of a batch is computed from its last offset. That offset therefore
+    // stays even if its record is removed, or the producer's next batch would look out of order.
     builder.set_last_offset_delta(header.last_offset_delta);
     let kept = RetainedBytes::Rewritten(builder.build()?);
     Ok(FilteredBatch { kept, records })

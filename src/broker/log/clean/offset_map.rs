@@ -91,6 +91,8 @@ impl OffsetMap {
     fn find_slot(&self, key: &[u8]) -> (usize, [u64; 2]) {
         let hash = [self.hashers[0].hash_one(key), self.hashers[1].hash_one(key)];
         let count = self.slots.len() as u64;
+
+        // This is linear probing. It ends, because `new` leaves at least one slot free.
         let mut at = usize::try_from(hash[0] % count).unwrap_or(0);
         while self.slots[at][2] != 0 && self.slots[at][..2] != hash {
             at = (at + 1) % self.slots.len();

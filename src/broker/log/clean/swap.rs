@@ -78,6 +78,9 @@ impl Log {
         old: &[Arc<Segment>],
         new: &Arc<Segment>,
     ) -> Result<Option<DeletedFiles>, Fault> {
+        // Segments are compared by identity, because a truncation or a move can have put other
+        // segments at the same base offsets. A truncation can also have made one of the old
+        // segments the active one, which must not be replaced.
         let first = |segment: &Arc<Segment>| Arc::ptr_eq(segment, &old[0]);
         let Some(at) = self.segments.iter().position(first) else {
             return Ok(None);
@@ -94,6 +97,10 @@ impl Log {
         let replaced = self.segments.splice(at..at + old.len(), [Arc::clone(new)]);
         let replaced = replaced.collect();
         self.shared.set_segments(self.segments.clone());
+
+        // Readers got the new list first, so one that finds an old file deleted repeats its search
+        // there. The producer snapshot at the base offset stays, because it describes the log
+        // before both the old and the new segment.
         let deleted = self.mark_deleted_except(replaced, Some(new.base_offset))?;
         Ok(Some(deleted))
     }
@@ -148,6 +155,10 @@ pub(crate) fn recover_swap_files(disk: Disk, dir: &Path) -> Result<bool, Fault> 
             FileName::Stray { .. } | FileName::Leftover | FileName::Other => {}
         }
     }
+
+    // The files of a segment are renamed from `.cleaned` to `.swap` one by one. So a crash can
+    // leave both kinds, and the `.swap` files are then an incomplete set. The old segments are
+    // still intact in that case.
     let unfinished = cleaned.iter().map(|(offset, _)| *offset).min();
     let (stale, swaps): (Vec<_>, Vec<_>) = swaps
         .into_iter()
@@ -182,6 +193,9 @@ fn complete_swap(
     swaps: &[(i64, SegmentFile)],
     live: &[(i64, SegmentFile)],
 ) -> Result<(), Fault> {
+    // The name of the new segment shows only where it starts. Its last batch shows which old
+    // segments it replaces. An old segment behind that batch stays, although all its records were
+    // to be removed. That is harmless, because the next compaction removes them.
     for (base, _) in swaps.iter().filter(|(_, kind)| *kind == SegmentFile::Log) {
         let path = swap_path(dir, *base, SegmentFile::Log);
         let file = Arc::new(disk.open(&path, OpenMode::Read).with_path(&path)?);
@@ -199,6 +213,9 @@ fn complete_swap(
             }
         }
     }
+
+    // The files with batches are renamed first. If an index were renamed first and another crash
+    // followed, the loop above would delete it as a file of an old segment.
     let (logs, others): (Vec<_>, Vec<_>) = swaps
         .iter()
         .partition(|(_, kind)| *kind == SegmentFile::Log);

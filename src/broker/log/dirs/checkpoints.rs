@@ -22,14 +22,14 @@ pub struct Checkpoints {
 }
 
 impl Checkpoints {
-    /// Those in which these topics have offsets. Waits for a checkpoint that is being written, which
-    /// may contain logs that were just removed.
+    /// Selects the checkpoint files that may have offsets of these topics. Waits for a checkpoint
+    /// that is being written, because that may still contain logs which were just removed.
     pub fn with_topics(dir: &LogDir, topics: &BTreeSet<Arc<str>>) -> Self {
         let _turn = dir.checkpoints.lock();
         Self::select(&|file| topics.iter().any(|it| dir.has_offsets_in(file, it)))
     }
 
-    /// Those whose last write has failed.
+    /// Selects the checkpoint files whose last write has failed.
     pub fn outdated(dir: &LogDir) -> Self {
         Self::select(&|file| dir.is_outdated(file))
     }
@@ -82,13 +82,21 @@ impl LogDirs {
             if !dir.has_checkpoints_beyond(&current_offsets) {
                 continue;
             }
+
+            // If the only outdated entries are those of logs that no longer exist, the rewrite can
+            // wait: no log with such a name is created while the file is marked as outdated. A
+            // recovery point beyond an existing log cannot wait, because the next appends would
+            // count as synced.
             let only_present =
                 |it: &TopicPartition| current_offsets(it).or(Some((i64::MAX, i64::MAX)));
             let can_wait = !dir.has_checkpoints_beyond(&only_present);
             let corrected = match checkpoint_dir(&dir, &here.into_iter().collect::<Vec<_>>()) {
                 Err(fault) if fault.is_transient() => {
                     dir.mark_checkpoints_outdated();
-                    // No log is opened below its checkpointed log start offset.
+
+                    // Only the recovery points can be too high for an existing log, because no log
+                    // is opened with a start below its checkpointed one. Removing their file needs
+                    // no space.
                     if can_wait {
                         Ok(())
                     } else {
@@ -124,7 +132,10 @@ impl LogDirs {
         has_lower_start: bool,
     ) -> Result<(), Fault> {
         let _turn = dir.checkpoints.lock();
-        // Without the file of log start offsets, the deleted records of other logs would return.
+
+        // On a full disk, the file of recovery points can be removed instead of rewritten, which
+        // only makes a recovery longer. The file of log start offsets cannot, because the deleted
+        // records of other logs would return.
         let needs_write = has_lower_start && dir.has_offsets_in(LOG_STARTS, topic);
         match checkpoint_dir(dir, &self.logs_in_dir(dir)) {
             Err(fault) if fault.is_transient() && !needs_write => {
@@ -169,6 +180,9 @@ impl LogDirs {
         for dir in self.dirs() {
             let _turn = dir.checkpoints.lock();
             let logs = self.logs_in_dir(&dir);
+
+            // The clean shutdown file is written last. It lets the next start skip the recovery, so
+            // all logs and checkpoints must be durable before it.
             let closed = dir
                 .group_sync
                 .close_logs(logs.iter().map(|(_, handle)| &*handle.log).collect())
@@ -190,6 +204,9 @@ impl LogDirs {
         write: &dyn Fn() -> Result<(), Fault>,
     ) -> Option<FailedDir> {
         let _turn = dir.checkpoints.lock();
+
+        // A directory that has gone offline has no logs in the map any more, so a write would
+        // replace its checkpoints with empty ones.
         self.dir(dir.id())?;
         let is_logged = Checkpoints::outdated(dir) != Checkpoints::default();
         let fault = write().err()?;
@@ -214,6 +231,9 @@ fn write_points(dir: &Arc<LogDir>, logs: &[(TopicPartition, LogHandle)]) -> Resu
     };
     let points: Vec<_> = logs.iter().map(point).collect();
     dir.write_checkpoint(RECOVERY_POINTS, &points, |kept| kept.recovery_point)?;
+
+    // Older resume points are removed only now. Until the new file is durable, a crash leads to a
+    // recovery from the previous recovery points, which needs them.
     for ((_, handle), (_, point)) in logs.iter().zip(&points) {
         handle.log.lock().finish_checkpoint(*point)?;
     }
@@ -224,6 +244,9 @@ fn write_starts(dir: &Arc<LogDir>, logs: &[(TopicPartition, LogHandle)]) -> Resu
     let start = |(partition, handle): &(TopicPartition, LogHandle)| {
         let start = handle.reader.log_start_offset();
         let segments = handle.reader.segment_infos();
+
+        // As in Kafka, a log needs an entry only if it starts inside its first segment. Otherwise
+        // the name of that segment or, in a tiered log, the mark has the log start offset.
         (segments[0].base_offset < start).then(|| (partition.clone(), start))
     };
     let starts: Vec<_> = logs.iter().filter_map(start).collect();

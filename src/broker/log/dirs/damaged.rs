@@ -52,6 +52,9 @@ impl LogDirs {
         kept: CheckpointedOffsets,
     ) {
         let partition = partition_dir.partition.clone();
+
+        // The checkpoints keep the offsets of the log although it is not open. It needs them after
+        // a repair, and without them a later start could not tell that it once had records.
         dir.set_unused_log_offsets(&partition, Some(kept));
         let dir = Arc::clone(dir);
         self.damaged
@@ -139,7 +142,9 @@ impl LogDirs {
         for dir in self.dirs() {
             let mut offsets = dir.previous_offsets(partition);
             if dir.has_lost_checkpoints() {
-                // The next checkpoint replaces the missing one as the sign of the loss.
+                // So far, only the missing checkpoint shows that this log may have had records. The
+                // next checkpoint ends that, so it gets a high watermark above 0, which shows the
+                // same.
                 offsets.high_watermark = offsets.high_watermark.max(1);
             }
             dir.set_unused_log_offsets(partition, Some(offsets));

@@ -102,6 +102,11 @@ impl LogDirs {
         if let Err(fault) = finish_future_log(partition, log, &mut copy, &present, &future) {
             return Some(Err(fault));
         }
+
+        // The partition keeps its `Log` and its readers, and only the files change places. From
+        // here on, `copy` has the files in the old directory, which are deleted below. If that
+        // fails, the move is complete nevertheless, so the error is returned as a part of the
+        // result.
         log.swap_with_copy(&mut copy);
         self.futures.write().remove(partition);
         let handle = LogHandle {
@@ -157,6 +162,9 @@ fn finish_future_log(
     future: &LogHandle,
 ) -> Result<(), Fault> {
     log.complete_copy(copy)?;
+
+    // The rename comes last, because a directory with the final name counts as a complete log after
+    // a crash.
     let cleaned_to = present.dir.cleaned_to(partition);
     future.dir.set_cleaner_offset(partition, cleaned_to)?;
     future.dir.promote_future_log(copy)

@@ -1,8 +1,8 @@
 //! Makes many logs of one log directory durable together: new logs before their first batch, and
 //! all logs at an orderly stop.
 //!
-//! Each sync of the file system stands where every log would sync its own files. It is only a
-//! shortcut: a log that it does not cover, also after a failure, syncs these files itself.
+//! One sync of the file system replaces the syncs that each log would do for its own files. It is
+//! only a shortcut: a log that it does not cover, also after a failure, syncs these files itself.
 //!
 //! | event | what is synced |
 //! |---|---|
@@ -58,7 +58,8 @@ impl GroupSync {
         }
     }
 
-    /// Makes the directories of the new logs durable, if they are enough for a sync.
+    /// Makes the directories of the new logs durable, if there are so many that one sync of the
+    /// file system is cheaper than their own syncs.
     pub(super) fn sync_new_logs(&self) {
         let count = self.new_logs.lock().len();
         let Some(file_system) = self.file_system_for(count) else {
@@ -67,6 +68,10 @@ impl GroupSync {
         let logs = std::mem::take(&mut *self.new_logs.lock());
         let mut logs: Vec<_> = logs.iter().filter_map(Weak::upgrade).collect();
         logs.retain(|log| log.lock().begin_dir_sync(&file_system));
+
+        // Some of the logs have been deleted, or have synced themselves at their first append. If
+        // too few are left, they wait for the next call. No log is locked during the sync, so
+        // `finish_dir_sync` checks that its files have not changed meanwhile.
         if !file_system.is_cheaper_than(logs.len()) {
             self.new_logs.lock().extend(logs.iter().map(Arc::downgrade));
         } else if self.sync(&file_system) {
@@ -96,6 +101,9 @@ impl GroupSync {
         logs: &[&Mutex<Log>],
         file_system: &FileSystem,
     ) -> Result<bool, Fault> {
+        // One sync is not enough, because it writes files in any order. The second step writes what
+        // claims that other data is durable: the producer snapshots, which are resume points, and
+        // the final names of the leader epoch files.
         for step in [Log::write_before_close, Log::write_at_close] {
             for_each_log(logs, step)?;
             if !self.sync(file_system) {

@@ -233,9 +233,13 @@ impl LogDir {
         offsets.recovery_point > 0 || offsets.high_watermark > 0
     }
 
-    /// Renames a partition directory to `-delete` if it had committed records, none of them flushed,
-    /// and has no segment files. Files that are merely empty stay: a power loss leaves them so on
-    /// all replicas. Must precede the opening of the log, which creates a segment.
+    /// Renames a partition directory to `-delete` if somebody has removed its segment files, so
+    /// that the log counts as lost. This must precede the opening of the log, which creates a
+    /// segment.
+    ///
+    /// It applies to a log that had committed records, none of which were flushed. The loss of
+    /// flushed records is detected after the opening. Segment files that are merely empty stay,
+    /// because a power loss can leave them so on all replicas.
     pub fn delete_if_segments_are_removed(
         &self,
         partition: &TopicPartition,
@@ -424,6 +428,8 @@ impl LogDir {
         now_ms: i64,
         progress: &mut dyn FnMut(RecoveryProgress),
     ) -> Result<Log, Fault> {
+        // A clean shutdown has synced all records, so a log without a checkpointed recovery point
+        // is then durable up to its end. After a crash, such a log is read from its start.
         let is_clean = self.clean_broker_epoch.is_some();
         // After a crash, the checkpoints may belong to the previous replica in this log directory.
         let is_sure = is_clean || !partition_dir.is_future;
@@ -448,7 +454,9 @@ impl LogDir {
         };
         let log = recovery::open(open, progress)?;
         if !partition_dir.is_future && self.cleaned_to(name) > Some(log.log_end_offset()) {
-            // The records that get these offsets would count as compacted, and a hole in them too.
+            // A crash has taken records that the checkpoint of the cleaner covers. New records at
+            // these offsets would count as compacted, and a later recovery would accept a hole in
+            // them as a gap of compaction.
             self.reset_cleaner_offset(name)?;
         }
         Ok(log)
@@ -536,7 +544,9 @@ impl LogDir {
         let renamed = self.cache.disk().rename_or_remove(log.dir(), &deleted.path);
         renamed.with_path(log.dir())?;
         log.set_dir(&deleted.path);
-        // A flush that ends after the removal of the directory must not write to it.
+
+        // This makes the leader epoch file count as complete. A flush that is still running would
+        // otherwise try to write it after the directory has been removed.
         log.epoch_file.latest = log.epochs.latest();
         deleted.log = Some(log.reader().downgrade());
         Ok(deleted)
@@ -613,7 +623,8 @@ impl LogDir {
         written
     }
 
-    /// Has the checkpoints rewritten before a log with one of their names is created.
+    /// Marks the checkpoint files as outdated. No log is created for a topic that has offsets in
+    /// such a file until the file has been rewritten.
     pub(super) fn mark_checkpoints_outdated(&self) {
         self.outdated_files
             .lock()
@@ -714,7 +725,9 @@ fn lock(disk: Disk, path: &Path) -> Result<FileLock, Fault> {
 
 fn remove_lock_file(disk: Disk, path: &Path, lock: FileLock) -> Result<(), Fault> {
     let path = path.join(LOCK);
-    // The file is removed while it is locked, so that the next process creates a new one.
+
+    // The file is removed while it is still locked. In the other order, the next process could lock
+    // it just before it is removed, and a third one could then lock a new file.
     let removed = disk.remove_file(&path).with_path(&path);
     drop(lock);
     removed

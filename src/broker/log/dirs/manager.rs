@@ -179,6 +179,8 @@ impl LogDirs {
         let mut loaded = LoadResult::default();
         let mut found = Vec::new();
         for dir in self.dirs() {
+            // Opening a log can write to it. If the file were still there after a crash, the next
+            // start would skip the recovery.
             let unmarked = dir.remove_clean_shutdown();
             let dirs = match unmarked.and_then(|()| dir.partition_dirs()) {
                 Ok(dirs) => dirs,
@@ -425,6 +427,9 @@ impl LogDirs {
     /// Takes a log directory offline together with its logs.
     pub fn take_dir_offline(&self, dir: &Arc<LogDir>, fault: Fault) -> FailedDir {
         self.dirs.write().retain(|one| !Arc::ptr_eq(one, dir));
+
+        // The directory has left the list first, so that it is no longer chosen for new logs.
+        // Nothing in this function uses its disk, which may hang.
         for logs in [&self.logs, &self.futures] {
             logs.write().remove_all_in(dir);
         }

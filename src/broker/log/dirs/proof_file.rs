@@ -47,12 +47,15 @@ impl ProofFile {
         }
     }
 
-    /// Returns the proof of the earlier processes, and extends it to this one, which may crash right
-    /// after its registration.
+    /// Returns the proof that earlier processes have left, and adds this process to the file. That
+    /// must happen before the broker registers, because it may crash right afterwards, and the
+    /// proof then has to name it.
     pub fn begin_process(&self, process: Uuid) -> SyncProof {
         let earlier = self.read().unwrap_or_default();
         let mut proof = earlier.clone();
         if !proof.topics.is_empty() {
+            // An entry from the middle is dropped, so that both the oldest and the newest processes
+            // stay. A missing entry only means that nothing is proved for that process.
             if proof.processes.len() >= PROCESSES_MAX {
                 proof.processes.remove(PROCESSES_MAX / 2);
             }
@@ -80,7 +83,9 @@ impl ProofFile {
         {
             return Ok(());
         }
-        // The removal of the file needs no space.
+
+        // The content of the file is unknown, or it could not be rewritten. An empty proof is
+        // always true, and storing it removes the file, which works on a full disk too.
         self.store(SyncedTopics::default())
     }
 

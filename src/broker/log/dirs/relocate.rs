@@ -40,6 +40,9 @@ impl Log {
         let end = log.log_end_offset();
         let here = self.log_end_offset();
         let operation = watch.begin();
+
+        // The next record of the copy is no longer on the disk, or the original was truncated below
+        // the end of the copy.
         if here < log.local_start().0 || here > end {
             self.restart_copy(log, now_ms)?;
             return Ok(0);
@@ -85,8 +88,9 @@ impl Log {
         Ok(deleted_files.remove()?)
     }
 
-    /// Prepares a copy from an earlier process. It is emptied if it ends with records that `log` has
-    /// lost, since others may get their offsets.
+    /// Checks a copy that an earlier process has left. If it ends with records that `log` has lost
+    /// in a crash, it is emptied, because other records may get the same offsets. Equal leader
+    /// epochs at its last offset show that both logs agree up to there.
     pub fn resume_copy(&mut self, log: &LogReader, now_ms: i64) -> Result<(), Fault> {
         let last = self.log_end_offset() - 1;
         if last < log.log_end_offset() && self.epochs.epoch_at(last) == log.epoch_at(last) {
@@ -116,6 +120,9 @@ impl Log {
     /// Advances the log end offset to `offset` without appending records.
     fn extend_to(&mut self, offset: i64, now_ms: i64) -> Result<(), Fault> {
         self.sync_new_dir()?;
+
+        // No batch records the new end. An empty segment with that base offset preserves it across
+        // a restart.
         self.roll(offset, now_ms)?;
         self.shared.set_log_end(offset);
         Ok(())

@@ -65,7 +65,8 @@ impl LogDirs {
         })
     }
 
-    /// Holds space for the list of remote segments in each log directory. Blocks on disk I/O.
+    /// Reserves space in each log directory for appends to `__remote_log_metadata` on a full disk.
+    /// Blocks on disk I/O.
     pub fn refill_reserves(&self) {
         for dir in self.dirs() {
             let cache_dir = dir.path().join(layout::REMOTE_CACHE_DIR);

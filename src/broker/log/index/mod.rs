@@ -81,8 +81,8 @@ impl<const N: usize> Neighbours<N> {
     }
 }
 
-/// The index entries in memory: those not written yet, and the last written one. `first` is the
-/// index of the first of them.
+/// The index entries in memory: those not written yet, and the last written one. `first_index` is
+/// the position of the first of them in the whole index.
 #[derive(Debug)]
 struct NewestEntries<const N: usize> {
     first_index: usize,
@@ -188,6 +188,9 @@ impl<const N: usize> SparseIndex<N> {
             newest.entries.pop();
             return Err(fault);
         }
+
+        // The count rises only after the entry is stored, so a reader finds each entry below the
+        // count that it has loaded, either in memory or in the file.
         self.entries.store(at + 1, Ordering::Release);
         Ok(())
     }
@@ -246,19 +249,28 @@ impl<const N: usize> SparseIndex<N> {
             let entries = self.read_entries(first, len.min(first + count))?;
             let found = Neighbours::within((first, &entries), len, &is_before);
             let mut window = self.window.lock();
-            // Most logs of a node with many partitions are short, and seldom read far behind.
+
+            // A short index keeps no window. It is read with one system call anyway, and a node can
+            // have very many of them. Entries that were read before a truncation are not kept
+            // either.
             if len > SEARCH_BLOCK_ENTRIES && window.generation == generation {
                 window.first_index = first;
                 window.entries = entries;
             }
             Ok::<_, Fault>(found)
         };
+
+        // A consumer that reads on wants the block after the window. That block begins with the
+        // last entry of the window, because a result needs the entries on both sides.
         if is_further
             && let Some(found) =
                 search_from(window_end.min(len).saturating_sub(1), SEARCH_BLOCK_ENTRIES)?
         {
             return Ok(found);
         }
+
+        // A binary search reads single entries until the rest fits into one block. That block is
+        // then read with one more entry on each side.
         let mut low = 0;
         let mut high = len;
         while high - low > SEARCH_BLOCK_ENTRIES {
@@ -281,6 +293,9 @@ impl<const N: usize> SparseIndex<N> {
     /// The index entries from `low` up to, but not including, `high`.
     fn read_entries(&self, low: usize, high: usize) -> Result<Vec<[u8; N]>, Fault> {
         let mut entries = vec![[0; N]; high - low];
+
+        // The lock is released before the file is read, so that an append does not wait for the
+        // disk. The entries below `first_index` are in the file, and change only by a truncation.
         let in_file = {
             let newest = self.newest.lock();
             let from = newest.first_index.clamp(low, high);
@@ -300,6 +315,9 @@ impl<const N: usize> SparseIndex<N> {
     /// Keeps the first `entry_count` index entries and removes the others.
     pub(crate) fn truncate(&self, entry_count: usize) {
         let mut newest = self.newest.lock();
+
+        // The file is not cut here. New entries overwrite the old ones, and `trim_file` removes the
+        // rest.
         self.entries.fetch_min(entry_count, Ordering::AcqRel);
         newest.truncate(self.len());
         let mut window = self.window.lock();

@@ -23,6 +23,7 @@ impl OffsetIndex {
     /// Adds an index entry. It is ignored if the index is full or the offset is too large for the
     /// format.
     pub(crate) fn append(&self, offset: i64, position: u32) -> Result<(), Fault> {
+        // Leaving out an entry is safe. The index is sparse, so a search then only scans further.
         let Ok(relative) = i32::try_from(offset - self.base_offset) else {
             return Ok(());
         };

@@ -56,6 +56,9 @@ impl TxnIndex {
         let file = self.file.open_for_writing()?;
         file.write_all_at(&aborted.to_bytes(), at)
             .with_path(&self.file.path())?;
+
+        // Readers take no lock, and read only as many bytes as this counter shows. It rises after
+        // the write, so they never see a part of an entry.
         self.bytes.store(at + ENTRY_BYTES as u64, Ordering::Release);
         Ok(())
     }
@@ -88,6 +91,9 @@ impl TxnIndex {
             if aborted.last_offset >= from && aborted.first_offset < upper {
                 found.push(aborted);
             }
+
+            // When this marker was written, no transaction that starts below `upper` was still
+            // open. So no later marker can abort one.
             if aborted.last_stable_offset >= upper {
                 return Ok(true);
             }

@@ -31,7 +31,9 @@ pub const PRODUCER_BYTES: usize = 1 << 10;
 
 /// The number of batches kept for each producer to recognize retries.
 const BATCHES_TO_RETAIN: usize = 5;
-/// The batches of a former leader are dropped after this many offsets, long before their sequences recur.
+/// The batches from before a change of the leader are forgotten after this many offsets. Sequence
+/// numbers wrap around after 2^31 records, and a new batch must not be taken for a retry of one of
+/// these.
 const FORMER_BATCHES_OFFSETS: i64 = 1 << 28;
 /// The sequence of a producer without batches.
 const NO_SEQUENCE: i32 = -1;
@@ -50,6 +52,7 @@ pub(crate) struct ProducerBatch {
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct Producer {
+    /// The producer epoch of the last batch or marker.
     check_epoch: i16,
     /// The last batches, oldest first.
     batches: Vec<ProducerBatch>,
@@ -246,7 +249,8 @@ pub(crate) struct Producers {
     open_txns: BTreeMap<i64, i64>,
     verifications: FastMap<i64, Verification>,
     next_guard: u64,
-    /// The times of recent checks with the high watermark at each, oldest first.
+    /// The wall-clock times of recent checks, each with the end of the committed records at that
+    /// time, oldest first.
     checks: Vec<(i64, i64)>,
 }
 
@@ -308,6 +312,8 @@ impl Producers {
     /// was built from the batches before the snapshot.
     pub(crate) fn restore_recent_batches(&mut self, recent: Self) {
         for (id, recent) in recent.by_id {
+            // The longer list is used only if it ends with the same batch as the snapshot, which
+            // shows that both describe the same state.
             if let Some(known) = self.by_id.get_mut(&id)
                 && known.check_epoch == recent.check_epoch
                 && known.batches.last() == recent.batches.last()
@@ -394,6 +400,8 @@ impl Producers {
     pub(crate) fn record_check(&mut self, (now_ms, committed_end): (i64, i64), deadline: i64) {
         let old = self.checks.partition_point(|it| it.0 <= deadline);
         self.checks.drain(..old.saturating_sub(1));
+
+        // About eight checks are kept for the whole period, however often this function is called.
         let spacing = (now_ms - deadline) / 8;
         if self.checks.last().is_none_or(|it| it.0 + spacing <= now_ms) {
             self.checks.push((now_ms, committed_end));
@@ -405,6 +413,10 @@ impl Producers {
     pub(crate) fn remove_silent_since(&mut self, deadline: i64) {
         let old = self.checks.iter().take_while(|it| it.0 <= deadline);
         let below = old.last().map_or(i64::MIN, |it| it.1);
+
+        // `below` is an offset that was already committed at `deadline`. A producer whose last
+        // batch lies below it is given the earliest possible time, and any other the latest.
+        // Markers and verifications have no such offset, but their timestamps come from a broker.
         self.remove_idle_since(deadline, |broker_ms, offset: Option<i64>| match offset {
             Some(offset) if offset < below => i64::MIN,
             Some(_) => i64::MAX,
@@ -432,6 +444,10 @@ impl Producers {
         if self.has_open_transaction(id, write.producer_epoch) {
             return None;
         }
+
+        // Batches that are verified at the same time share one guard. A marker removes the entry,
+        // and the next verification gets a new guard. So a batch whose transaction has ended while
+        // it was being verified is refused, and cannot open a transaction that nobody would end.
         let guard = VerificationGuard(self.next_guard);
         let entry = self.verifications.entry(id).or_insert(Verification {
             guard,
@@ -443,6 +459,9 @@ impl Producers {
         if entry.guard == guard {
             self.next_guard += 1;
         }
+
+        // Verifications can finish in another order than their batches arrived. The lowest sequence
+        // is stored so that `check_sequence` can refuse a batch that would overtake an earlier one.
         if entry.epoch == write.producer_epoch {
             entry.lowest_sequence = entry.lowest_sequence.min(write.base_sequence);
         } else if entry.epoch < write.producer_epoch {
@@ -474,6 +493,9 @@ impl Producers {
             header,
             known: self.by_id.get(&header.producer_id),
         };
+
+        // A retry is recognized first. It would fail the check of its sequence, and perhaps that of
+        // its transaction, although its batch is in the log.
         if origin == AppendOrigin::Client
             && let Some(batch) = check.find_duplicate()
         {
@@ -488,8 +510,8 @@ impl Producers {
         Ok(AppendDecision::Append)
     }
 
-    /// Whether [`Self::check_batch`] will accept a batch outside of a transaction once it has accepted
-    /// `previous`, and that is applied. False may also mean that this is not certain.
+    /// Whether [`Self::check_batch`] is certain to accept the non-transactional batch `header`
+    /// after `previous` has been accepted and applied. `false` only means that this is not certain.
     pub(crate) fn accepts_after(&self, previous: &BatchHeader, header: &BatchHeader) -> bool {
         let id = header.producer_id;
         let known = self.by_id.get(&header.producer_id);
@@ -544,13 +566,19 @@ impl Producers {
         marker: EndTxnMarker,
         proof: TransactionVerification,
     ) -> Result<(), ProducerFault> {
-        // The last epoch has no successor, so the marker of its own transaction has it too.
+        // With transaction version 2, a marker has the epoch of the producer's next transaction. If
+        // a transaction with that epoch is already open, the marker is a delayed copy, and must not
+        // end it. The highest epoch is an exception: it cannot be increased, so its marker has the
+        // same epoch as its records.
         if proof == TransactionVerification::EndsEarlierEpoch
             && header.producer_epoch < i16::MAX
             && self.has_open_transaction(header.producer_id, header.producer_epoch)
         {
             return Err(ProducerFault::StaleEpoch);
         }
+
+        // The sender of such a marker has looked at the log earlier. If the transaction that it saw
+        // has ended since, the marker must not end a later one of the same producer.
         if let TransactionVerification::EndsTransactionAt(offset) = proof
             && self.open_txns.get(&offset) != Some(&header.producer_id)
         {
@@ -578,6 +606,9 @@ impl Producers {
     ) -> Option<CompletedTxn> {
         let producer = self.by_id.get(&header.producer_id)?;
         let first_offset = producer.txn_first_offset?;
+
+        // After this marker, the last stable offset is the start of the oldest other open
+        // transaction, or the offset after the marker if there is none.
         let others = self.open_txns.keys().find(|first| **first != first_offset);
         let last_offset = header.base_offset;
         Some(CompletedTxn {
@@ -641,7 +672,10 @@ impl Producers {
         if let Some(first_offset) = producer.txn_first_offset.take() {
             self.open_txns.remove(&first_offset);
         }
-        // With an epoch for each transaction, the next one may be in verification already.
+
+        // The marker ends the verification of its transaction. With transaction version 2, a
+        // verification with the marker's own epoch already belongs to the next transaction, and
+        // stays.
         if self
             .verifications
             .get(&id)
@@ -698,6 +732,9 @@ impl ProducerCheck<'_> {
 
     fn is_next_batch(&self) -> bool {
         let first = self.header.base_sequence;
+
+        // As in Kafka, an unknown producer may begin with any sequence, because its state may have
+        // expired. A new epoch begins with 0.
         match self.known {
             None => true,
             Some(known) if known.check_epoch == NO_EPOCH => true,

@@ -51,6 +51,9 @@ pub(crate) fn write_bytes(
     bytes: &[u8],
 ) -> Result<PathBuf, Fault> {
     let path = layout::segment_file_path(dir, offset, SegmentFile::Snapshot);
+
+    // The file is not replaced atomically. A snapshot that a crash has torn fails its checksum, and
+    // the state is then rebuilt from an older snapshot and the batches after it.
     let file = disk.open(&path, OpenMode::Write).with_path(&path)?;
     file.set_len(bytes.len() as u64).with_path(&path)?;
     file.write_all_at(bytes, 0).with_path(&path)?;

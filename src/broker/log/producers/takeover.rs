@@ -36,6 +36,10 @@ impl Takeover {
     pub(crate) fn admits(&mut self, batch: &BatchHeader) -> bool {
         let id = batch.producer_id;
         let sequence = batch.base_sequence;
+
+        // After a refusal, the producer retries from its oldest unacknowledged batch. A sequence
+        // that is not above the refused one is that retry, and is accepted. A higher one was sent
+        // before the producer saw the refusal. Sequence 0 has no earlier batch.
         match self.refused.get(&id) {
             Some(first) if sequence <= *first => self.refused.remove(&id).is_some(),
             Some(_) => false,

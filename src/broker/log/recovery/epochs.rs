@@ -25,7 +25,10 @@ pub(super) fn correct_epochs(log: &mut Log, stored: &[(i32, i64)]) -> Result<(),
         epochs.assign(LeaderEpoch(epoch), offset);
     }
     epochs.truncate_from_start(start);
-    // Another recovery would find the epochs of unflushed batches in the active segment again.
+
+    // Writing the file costs an `fsync` for each log, so it is avoided where possible. If the file
+    // only lacks epochs that start in the unflushed part of the active segment, another recovery
+    // would find these again.
     let unflushed = log
         .flush
         .recovery_point()

@@ -25,7 +25,8 @@ pub(super) struct HoleDetector {
     is_compacted: bool,
     /// The offset below which all batches are durable.
     durable: i64,
-    /// A power loss has taken nothing that is still needed below this offset.
+    /// Gaps that end at or below this offset are no holes. The records there were synced or
+    /// deleted.
     intact_until: i64,
     contiguous: Option<ContiguousRange>,
     /// The offsets in the last entries of the indexes of all closed segments that are recovered.
@@ -68,8 +69,10 @@ impl HoleDetector {
         if gap.is_empty() {
             return Ok(false);
         }
-        // Compaction keeps the last batch of a log, so a power loss has taken this one. Empty
-        // segments would hide that from followers that have the lost batches.
+
+        // Only empty segments follow the gap. Compaction always keeps the last batch of a log, so a
+        // power loss has taken it. If the empty segments stayed, the log end offset would cover the
+        // lost batches, and replicas that still have them would never be found to differ.
         if gap.start >= self.durable && !has_any_batch(later)? {
             return Ok(true);
         }

@@ -99,8 +99,10 @@ pub(crate) fn open(
     if let Some(mark) = mark {
         options.log_start_offset = options.log_start_offset.max(mark.log_start);
     }
-    // Damaged files can lower the recovery point below. The batches under the original recovery
-    // point are durable nevertheless.
+
+    // The steps below lower `options.recovery_point` if a file is damaged, so that more batches are
+    // read. The batches under the original recovery point are durable nevertheless. `durable` keeps
+    // that offset, so that damage there is not taken for a crash and cut off.
     let durable = if options.had_clean_shutdown {
         i64::MAX
     } else {
@@ -121,6 +123,7 @@ pub(crate) fn open(
     let recovered = if options.had_clean_shutdown {
         None
     } else {
+        // The indexes can prove a hole, so they are read before the recovery rebuilds them.
         let unflushed = &segments[first_unflushed_segment(&segments, options.recovery_point)..];
         let holes = HoleDetector::new(&options, durable, contiguous, unflushed)?;
         let present = (&mut segments, &snapshots);
@@ -140,6 +143,8 @@ pub(crate) fn open(
         Some(recovered) => recovered.log_end,
         None => find_log_end(&options, &segments, &mut reindexed)?,
     };
+
+    // Only a tiered log can start below its first segment.
     let log_start = match mark {
         Some(_) => options.log_start_offset,
         None => options.log_start_offset.max(segments[0].base_offset),
@@ -167,7 +172,8 @@ pub(crate) fn open(
         log.flush.add_closed_segment(segment);
     }
     if !options.had_clean_shutdown {
-        // Records that were read may still be only in the page cache.
+        // After a killed process, the recovery has read records that may be only in the page cache.
+        // So they do not count as durable, and the next flush syncs their segments.
         let from = first_unflushed_segment(&log.segments, options.recovery_point);
         for segment in &log.segments[from..log.segments.len() - 1] {
             log.flush.add_closed_segment(Arc::clone(segment));
@@ -215,6 +221,9 @@ fn load_producers_after_clean_shutdown(
 ) -> Result<(), Fault> {
     let start = log.log_start_offset();
     let end = log.log_end_offset();
+
+    // An orderly stop writes a snapshot at the log end, so usually no batch has to be read. If that
+    // snapshot is missing, the log counts as modified, and the next orderly stop writes it.
     let newest = snapshots.range(..=end).next_back().copied();
     remove_unused_snapshots(log, snapshots, newest)?;
     let known = load_producers(options, &log.segments, snapshots, (start, end))?;
@@ -260,6 +269,9 @@ fn new_segment(options: &LogOpenOptions) -> Result<Arc<Segment>, Fault> {
     let segment = Segment::open(&options.cache, &options.dir, base, index_bytes)?;
     segment.create_files()?;
     segment.preallocate(&options.config)?;
+
+    // A new topic can have thousands of partitions that nobody writes to yet. Their files are
+    // opened again at the first append.
     for file in segment.all_files() {
         file.close();
     }
@@ -351,6 +363,9 @@ fn finish_interrupted_changes(options: &LogOpenOptions) -> Result<StoredFiles, F
     };
     let bases = offsets_of(SegmentFile::Log);
     let snapshots = offsets_of(SegmentFile::Snapshot);
+
+    // An index without its segment is left from an interrupted deletion. A new segment with the
+    // same base offset would take its entries for its own.
     for (offset, kind) in live {
         if kind != SegmentFile::Snapshot && !bases.contains(&offset) {
             let path = layout::segment_file_path(dir, offset, kind);
@@ -425,6 +440,8 @@ fn has_valid_indexes(segment: &Segment, had_clean_shutdown: bool) -> Result<bool
     let offsets = &segment.offset_index;
     let times = &segment.time_index;
     // The time index of a closed segment is empty only if no record has a timestamp.
+    //
+    // An empty offset index is valid, because a short segment has no entries.
     let timed = times.len() > 0 || segment.size() == 0;
     if !timed || (offsets.len() == 0 && !offsets.file().exists()) {
         return Ok(false);
@@ -588,6 +605,10 @@ fn recover_segments(
         let missing = recovery.next_offset..recovery.next_segment_offset;
         let ends_log =
             later.is_empty() || !read.is_whole || holes.is_hole(missing.clone(), later)?;
+
+        // The later segments leave the log before this one is cut. If another crash came in
+        // between, the invalid batch or the hole would still be there, and end the log at the same
+        // place.
         if ends_log && !later.is_empty() {
             warn!(partition = %options.partition, from = missing.start, to = missing.end, data_at_risk = true, "the log ends at a hole, because a crash has taken these offsets");
             has_set_aside |= set_aside::remove_segments(options, later)?;
@@ -616,6 +637,7 @@ fn recover_segments(
         resume_point,
         is_unchanged,
         has_set_aside,
+        // The last segment may be empty, and then its name is the log end offset.
         log_end: log_end.max(last.base_offset),
     })
 }
@@ -677,6 +699,10 @@ impl Recovery<'_> {
         let mut scan = segment.scan_from(from, SEARCH_CHUNK_BYTES)?;
         let mut reported = from;
         let mut valid = from;
+
+        // An invalid batch normally ends the log. In a segment that was completely durable, a crash
+        // cannot be the cause, and cutting the log there would discard flushed records. That is
+        // reported as damage, unless the file merely ends in the middle of a batch.
         let whole = loop {
             match self.recover_batch(segment, &mut scan, &mut last_indexed) {
                 Ok(Some(end)) => valid = end,
@@ -756,6 +782,8 @@ impl Recovery<'_> {
         if found.base_offset >= self.next_segment_offset {
             return Ok(None);
         }
+
+        // The checksum of a batch does not cover its base offset, so the offsets are checked here.
         let relative = found.last_offset.saturating_sub(segment.base_offset);
         let in_order = found
             .header
@@ -769,6 +797,9 @@ impl Recovery<'_> {
             let position = found.position;
             return Err(ScanError::Corrupt { position, source });
         }
+
+        // A crash cannot have torn a durable batch. Only its header is read, to rebuild the
+        // indexes, and large batches are skipped instead of being read through.
         let is_durable = found.last_offset < self.durable;
         let chunk_bytes = if !is_durable {
             SEGMENT_CHUNK_BYTES
@@ -785,6 +816,9 @@ impl Recovery<'_> {
         self.next_offset = found.last_offset.saturating_add(1);
         if let Some(header) = &found.header {
             let epoch = LeaderEpoch(header.partition_leader_epoch);
+
+            // The leader epoch file may lack the newest epochs (see `epoch_file`). Each of them
+            // starts at its first batch.
             if epoch.0 >= 0 && self.epochs.latest().is_none_or(|latest| epoch > latest) {
                 self.epochs.assign(epoch, header.base_offset);
             }

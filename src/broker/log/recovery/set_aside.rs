@@ -122,7 +122,9 @@ pub(super) fn move_to_stray_dir(options: &LogOpenOptions) -> Result<(), Fault> {
         return Ok(());
     };
     let to = end_offset(options, last)?;
-    // The line precedes the moves, so that no crash leaves a directory that the log has not named.
+
+    // The warning is logged before the files move, so that a crash cannot leave a directory with
+    // records that no log line mentions.
     let report = |dir: &Path| {
         warn!(partition = %options.partition, from, to, dir = %dir.display(), data_at_risk = true, "set records aside that follow a hole in the log");
     };
@@ -180,6 +182,9 @@ fn find_valid_batch(
     {
         return Ok(Some(batch));
     }
+
+    // No valid batch starts at `position`, so the length fields cannot lead to the next one. Each
+    // byte is tried as the start of a header, and the checksum decides.
     let offsets = offset_min..=segment.base_offset.saturating_add(i32::MAX.into());
     // Zeros followed by almost any number would pass for a header of the formats before Kafka 0.11.
     let is_header = |bytes: &[u8]| {
@@ -194,6 +199,8 @@ fn find_valid_batch(
         file.read_exact_at(&mut chunk, position)
             .with_path(&segment.log.path())?;
         let windows = chunk.windows(COMMON_HEADER_LEN);
+
+        // The next chunk overlaps with this one, so that a header across their border is found.
         let next_position = position + windows.len() as u64;
         // Lost and preallocated parts of a file are zeros, which this skips much faster.
         if chunk.iter().any(|byte| *byte != 0) {

@@ -41,6 +41,8 @@ pub(super) fn find_recovery_start(
     let disk = options.cache.disk();
     let least = segment.base_offset.max(options.log_start_offset) + 1;
     for offset in snapshots.range(least..).rev() {
+        // A snapshot above the recovery point may be that of a roll, which guarantees nothing about
+        // the batches and indexes below it.
         if *offset > options.recovery_point {
             continue;
         }
@@ -131,6 +133,10 @@ fn find_end_below(
             Err(ScanError::Fault(fault)) => return Err(fault),
         };
         let is_first = below.is_none();
+
+        // The scan goes from the last index entry to the resume point. The indexes match if that
+        // entry names the batch at its position, no later entry is missing, and the resume point
+        // lies between two batches. If no valid batch follows, the last one must end exactly there.
         match found {
             Some(found) if found.last_offset < offset => {
                 let is_indexed = last_indexed == 0 || found.last_offset == entry.offset;

@@ -163,8 +163,9 @@ impl Segment {
         Ok(*cached.insert(found))
     }
 
-    /// Writes batches behind the known size, where they count after [`Segment::add_written_batch`].
-    /// If that fails, the segment is unchanged: the written part is cut off.
+    /// Writes batches at the end of the segment. Readers see each of them only after
+    /// [`Segment::add_written_batch`]. If the write fails, the written part is cut off, so the
+    /// segment is unchanged.
     pub(crate) fn write_at_end(&self, pieces: &[&[u8]]) -> Result<(), Fault> {
         let file = self.log.open_for_writing()?;
         file.write_vectored_at(pieces, self.size())
@@ -179,11 +180,15 @@ impl Segment {
         let _ = self.truncate_file(self.size());
     }
 
-    /// Adds the next written batch to the segment. After a failure all further ones are cut off.
+    /// Makes the next batch that [`Segment::write_at_end`] has written a part of the segment. If
+    /// that fails, this batch and all written after it are cut off.
     pub(crate) fn add_written_batch(&self, size: u64, batch: AppendedBatch) -> Result<(), Fault> {
         let position = self.size();
         self.index_batch(position, batch)
             .inspect_err(|_| self.discard_written())?;
+
+        // The size rises while the list is locked. A reader that has found the batch in the list
+        // therefore also sees a size that includes it.
         let mut tail = self.recent_batches.lock();
         tail.push(batch.base_offset, batch.last_offset, position, size);
         self.size.store(position + size, Ordering::Release);
@@ -214,6 +219,9 @@ impl Segment {
             .offset_index
             .append(batch.last_offset, at)
             .and_then(|()| self.time_index.append(newest.1));
+
+        // The batch is about to be cut off, so neither the offset index nor the largest timestamp
+        // may refer to it.
         if added.is_err() {
             self.offset_index.truncate(entries);
             *self.max_timestamp.lock() = Some(newest.0);
@@ -317,6 +325,9 @@ impl Segment {
         if entry.position == 0 {
             return Ok(scan);
         }
+
+        // Indexes have no checksums. A wrong entry could make the scan skip batches or start inside
+        // one, so the batch at its position is checked first.
         let fits = match scan.peek() {
             Ok(found) => found.is_some_and(|found| {
                 (self.base_offset..=entry.offset).contains(&found.base_offset)
@@ -353,6 +364,9 @@ impl Segment {
             return Ok(());
         };
         self.drop_recent_batches(true);
+
+        // The indexes are cut before the file of batches, so that a reader who takes no lock finds
+        // no entry that points behind the end of that file.
         self.offset_index.truncate_to(offset)?;
         self.time_index.truncate_to(offset)?;
         self.txn_index.truncate_to(offset)?;

@@ -7,8 +7,10 @@ use std::collections::VecDeque;
 use std::ops::Range;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-/// The positions that every log may keep, and those that the busy logs divide among them.
+/// The number of positions that every log may keep.
 const OWN_POSITIONS: usize = 256;
+/// The number of positions that are divided among the busy logs: those that have reached their
+/// limit.
 const SHARED_POSITIONS: usize = 256 << 10;
 
 static BUSY_LOGS: AtomicUsize = AtomicUsize::new(0);
@@ -30,8 +32,8 @@ impl Default for PositionLimit {
 }
 
 impl PositionLimit {
-    /// Follows the log's share, after it has reached the limit. The limit only doubles, since other logs
-    /// may be about to become busy.
+    /// Adjusts the limit to the share of this log, after the log has reached it. The limit at most
+    /// doubles each time, because other logs may be about to become busy and lower the share.
     pub(crate) fn adjust(&mut self, max: usize) {
         let is_new = usize::from(!std::mem::replace(&mut self.is_busy, true));
         let logs = BUSY_LOGS.fetch_add(is_new, Ordering::Relaxed) + is_new;
@@ -162,6 +164,9 @@ impl RecentBatches {
         let before = |batch: &RecentBatch| u64::from(batch.position) < position;
         let at = self.batches.partition_point(before);
         let batch = self.batches.get(at)?;
+
+        // If the oldest batch in memory lies after `position`, an older one that is no longer in
+        // memory may be the answer.
         (at > 0 || u64::from(batch.position) == position).then_some(batch.base_offset)
     }
 

@@ -21,6 +21,7 @@ pub(crate) const HEADERS_CHUNK_BYTES: usize = 64 << 10;
 /// The number of bytes read at once when a batch is searched near an index entry.
 pub(crate) const SEARCH_CHUNK_BYTES: usize = 8 << 10;
 
+/// The position in a batch of magic 2 from which the checksum covers its bytes.
 const CRC_START: u64 = 21;
 
 /// The header of a batch and its position in the segment file.
@@ -128,6 +129,8 @@ impl BatchScanner {
             .map_err(ScanError::Fault)?;
         let found = parse_batch(head, position)
             .map_err(|source| ScanError::Corrupt { position, source })?;
+
+        // The length comes from the disk, and is checked before anybody allocates a buffer for it.
         let have = self.end - position;
         if found.size > have {
             let source = BadBatch::CutShort {
