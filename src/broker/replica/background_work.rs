@@ -49,17 +49,17 @@ pub(crate) struct BackgroundWork {
     pub(super) producers: ChangedPartitions,
     /// Led partitions with an open transaction, which may hang.
     pub(super) open_transactions: ChangedPartitions,
-    /// Those of them that a check has just found.
+    /// The partitions that the last check of open transactions has taken from `open_transactions`.
     pub(super) checked_transactions: ChangedPartitions,
     /// Partitions that were created or removed, or whose leader or ISR has changed.
     pub(super) roles: ChangedPartitions,
     /// Partitions to which the current metadata has to be applied again.
     pub(super) reapplied: ChangedPartitions,
-    /// Partitions with a proposal for their ISR that is not on its way to the controller.
+    /// Partitions with a proposed change of their ISR that still has to be sent to the controller.
     pub(super) isr_proposals: ChangedPartitions,
     /// Led partitions with a follower that may lag.
     pub(super) lag_checks: ChangedPartitions,
-    /// Leaders that wait for their comparison with remote storage.
+    /// Leaders that serve no requests until their log has been compared with remote storage.
     pub(super) held_leaders: ChangedPartitions,
     /// Counts the partitions that have gone offline, which fetchers must leave out.
     pub(super) offline_count: AtomicU64,
@@ -159,6 +159,8 @@ impl Schedule {
 impl BackgroundWork {
     /// Records that something was appended, so that checkpoints are written after their interval.
     pub(crate) fn request_checkpoint(&self) {
+        // Every append on every core gets here. The flag is almost always set, and a load leaves
+        // its cache line shared, whereas a swap would take it from all other cores.
         if !self.needs_checkpoint.load(Ordering::Relaxed)
             && !self.needs_checkpoint.swap(true, Ordering::AcqRel)
         {
@@ -166,7 +168,7 @@ impl BackgroundWork {
         }
     }
 
-    /// Has the high watermarks written ahead of their interval.
+    /// Schedules a checkpoint of the high watermarks without waiting for the usual interval.
     pub(super) fn request_high_watermark_checkpoint(&self) {
         let at = clock::now() + EARLY_CHECKPOINT_DELAY;
         self.schedule.lock().high_watermarks_at.get_or_insert(at);
@@ -213,7 +215,8 @@ impl BackgroundWork {
         self.queue_failure(topic_partition, FailedOperation { path, kind });
     }
 
-    /// Has the maintenance take a log or its directory offline.
+    /// Queues a failure, for which the maintenance task takes the log or its directory offline. The
+    /// caller cannot do that itself, because it may hold the lock of the log.
     pub(crate) fn queue_failure(&self, topic_partition: &TopicPartition, failure: FailedOperation) {
         let mut due = self.schedule.lock();
         let failed = (topic_partition.clone(), failure);
@@ -230,7 +233,8 @@ impl BackgroundWork {
         }
     }
 
-    /// Limits the messages about refused operations: on a full disk every append is refused.
+    /// Returns whether a message about a refused operation may be logged now. These messages are
+    /// limited, because on a full disk every append is refused.
     pub(super) fn take_warning_turn(&self) -> bool {
         let mut last = self.last_warning.lock();
         let now = clock::now();

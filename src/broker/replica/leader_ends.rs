@@ -27,8 +27,9 @@ const LOGGER: &str = "barnabas::replica::leader_ends";
 
 /// A slot fills a cache line, so that the leaders of different partitions do not slow each other down.
 const SLOT_WORDS: usize = 8;
-/// The words of a slot. That of the state is 0 while the others are unused or being changed, and else
-/// [`LAYOUT`], which a release with other words must change.
+/// The indexes of the words in a slot. The word `STATE` is 0 while the slot is unused or being
+/// changed, and [`LAYOUT`] otherwise. A release that changes the meaning of the words must change
+/// [`LAYOUT`].
 const STATE: usize = 0;
 const TOPIC_ID: [usize; 2] = [1, 2];
 const INDEX: usize = 3;
@@ -48,7 +49,8 @@ pub(crate) struct LeaderEnds {
     complete: Mutex<Vec<LeaderlessPartition>>,
 }
 
-/// The offset that the log of a partition must reach, and the epochs after which that is enough.
+/// What a process leaves for the next one: the offset that the recovered log of a partition must
+/// reach to be complete, and the leader epochs for which that holds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct LeaderEnd {
     /// The last epoch in which this node has led the partition, or else the next one if it has the only
@@ -65,7 +67,8 @@ struct SlotAddress {
     first_word: usize,
 }
 
-/// The place of one partition's [`LeaderEnd`]. Its content outlives it, and stays true.
+/// The place of one partition's [`LeaderEnd`] in shared memory. Dropping it frees the place but
+/// leaves the content, which remains true for the epochs that it names.
 #[derive(Debug)]
 pub(crate) struct Slot {
     address: SlotAddress,
@@ -97,6 +100,10 @@ impl ReplicaManager {
             let last_epoch = LeaderEpoch(role.leader_epoch.0.saturating_sub(1));
             let is_only_replica = role.replicas == [self.node];
             let log_end = partition.reader().log_end_offset();
+
+            // If another replica has led since, it may have committed records that this log has
+            // never had. So the stored end counts only if it belongs to the last epoch with a
+            // leader.
             let is_complete = earlier.get(&partition.key()).is_some_and(|end| {
                 let was_last_leader = end.complete_epoch == Some(last_epoch)
                     || (is_only_replica && end.expected_epoch == last_epoch);
@@ -109,7 +116,10 @@ impl ReplicaManager {
                     leader_epoch: role.leader_epoch,
                 });
             }
-            // This process may be killed before it leads, too.
+
+            // The old memory has been replaced. This process may be killed before it leads, so what
+            // it has found is stored again for the next one. An only replica will be elected in the
+            // next epoch, and nobody else can append to the partition in between.
             if is_only_replica {
                 partition.store_leader_end(LeaderEnd {
                     expected_epoch: LeaderEpoch(role.leader_epoch.0.saturating_add(1)),
@@ -167,7 +177,8 @@ impl LeaderEnds {
 }
 
 impl Slot {
-    /// A kill between any two of these steps leaves either no end or a whole one.
+    /// Stores an end. The slot is marked as unused first and as valid last, so a kill between any
+    /// two steps leaves either no end or a whole one.
     pub(crate) fn store(&self, (topic, index): PartitionKey, end: LeaderEnd) {
         let words = self.words();
         let store = |word: usize, value: u64| words[word].store(value, Ordering::Release);
@@ -187,7 +198,8 @@ impl Slot {
         store(STATE, LAYOUT);
     }
 
-    /// Must precede the step that shows the records below `offset` to any client.
+    /// Raises the stored end. This must happen before any client can see the records below
+    /// `offset`, or a log without these records could pass for complete.
     pub(crate) fn raise(&self, offset: i64) {
         self.words()[END_OFFSET].fetch_max(offset.cast_unsigned(), Ordering::Release);
     }

@@ -8,11 +8,14 @@ use barnabas_protocol::messages::broker_heartbeat::{
     EpochStart, LeaderlessPartition, LogDescription,
 };
 
-/// Logs that are compared differ only in their last few epochs, unless one is clearly outdated.
+/// The number of leader epochs in a description. The logs of a partition differ only in their last
+/// few epochs, unless one of them is clearly outdated.
 const EPOCHS_MAX: usize = 8;
 
 impl ReplicaManager {
-    /// Whether a replica that may be a snapshot still awaits its comparison with another eligible one.
+    /// Whether this replica has recovered from a crash, and the controller has yet to compare its
+    /// log with that of another eligible leader replica. Such a log may come from an old snapshot
+    /// of the disk.
     pub(crate) fn awaits_comparison(&self, partition: &Partition) -> bool {
         let (topic, index) = partition.key();
         let image = self.effective_image.borrow();
@@ -22,6 +25,7 @@ impl ReplicaManager {
                 .is_some_and(|it| it.elr.len() > 1 && it.elr.contains(&self.node))
     }
 
+    /// Whether the log was recovered from a crash, and has not been in the ISR of a leader since.
     fn is_unconfirmed(&self, partition: &Partition) -> bool {
         self.has_crashed() && !partition.was_in_sync.load(Ordering::Relaxed)
     }
@@ -31,6 +35,9 @@ impl ReplicaManager {
         let topic = wanted.topic_id;
         let index = wanted.index;
         let image = self.effective_image.borrow().clone();
+
+        // Before this node has applied the epoch without a leader, its log can still grow, and the
+        // controller would compare an outdated description.
         image
             .partition_by_id(topic, index)
             .filter(|it| it.leader_epoch == wanted.leader_epoch)?;

@@ -11,12 +11,14 @@ use parking_lot::Mutex;
 use barnabas_base::NodeId;
 use barnabas_metadata::image::MetadataImage;
 
-/// A proven exit takes less, even that of the active controller.
+/// The longest wait for the election. If the controller can prove that the leader's process has
+/// ended, the election takes less than this, even if that process was the active controller.
 const ELECTION_WAIT_MAX: Duration = Duration::from_millis(250);
 /// Connections that break again and again must not delay clients all the time.
 const INTERVAL_MIN: Duration = Duration::from_secs(5);
 
-/// The last loss that has counted.
+/// The leader that has most recently closed a connection. Further ones within [`INTERVAL_MIN`] are
+/// ignored.
 #[derive(Debug, Default)]
 pub struct LostLeader(Mutex<Option<ExpectedFencing>>);
 

@@ -59,7 +59,8 @@ pub struct ReplicaManager {
     pub(super) effective_image: watch::Sender<Arc<MetadataImage>>,
     /// Partitions whose log could not be created. Creation is retried.
     pub(super) failed_creations: Mutex<HashSet<(TopicId, i32)>>,
-    /// Those of them that the next report names as lost, so that another replica becomes the leader.
+    /// The partitions without a log whose directory the next report to the controller names as
+    /// lost, so that another replica becomes the leader.
     pub(super) withdrawn_creations: Mutex<HashSet<(TopicId, i32)>>,
     /// Replicas whose log is lost, until the metadata records that.
     pub(super) lost_logs: Mutex<HashMap<(TopicId, i32), TopicPartition>>,
@@ -69,7 +70,8 @@ pub struct ReplicaManager {
     pub(super) is_loaded: AtomicBool,
     /// Whether the previous process had replicas, and has not closed their logs.
     pub(super) has_crashed: AtomicBool,
-    /// Whether all logs must get their options again, because a directory could not record them.
+    /// Whether the options of all logs must be applied again, because a directory could not store
+    /// which topics sync every record (see `dirs/syncing.rs`).
     pub(super) has_outdated_proof: AtomicBool,
     /// The last progress that the recovery of a log has reported.
     pub(super) last_recovery: Mutex<Option<(TopicPartition, RecoveryProgress)>>,
@@ -190,6 +192,8 @@ impl ReplicaManager {
 
     /// The traffic of each partition on this node, and of those that have left it.
     pub fn traffic(&self) -> (Vec<(Arc<Partition>, TrafficCounts)>, DepartedTraffic) {
+        // A partition moves from `partitions` to `departed_traffic` while this lock is held. So it
+        // is counted exactly once, and the sums never decrease.
         let departed = self.departed_traffic.lock();
         let partitions = self.partitions.read();
         let counts = partitions

@@ -42,6 +42,9 @@ impl ReplicaManager {
         let divided = tasks::spawn_blocking(move || (this.divide_changes(&new, &changes), changes));
         let (dirs, changes) = divided.await.expect(NO_PANIC);
         let jobs: Vec<_> = dirs.iter().map(|dir| self.start_job(dir, tasks)).collect();
+
+        // All jobs are already running. A job whose disk hangs is left behind, and goes on by
+        // itself. `finish_changes` then ends the outdated roles of its partitions without the disk.
         for (dir, ended) in dirs.iter().zip(jobs) {
             tokio::select! {
                 biased;
@@ -76,13 +79,19 @@ impl ReplicaManager {
     fn divide_changes(&self, image: &Arc<MetadataImage>, changes: &Changes) -> Vec<Arc<LogDir>> {
         let before = self.effective_image.borrow().clone();
         let mut pending = self.pending_updates.lock();
+
+        // A job always applies the newest image, so changes that have waited for a hanging disk are
+        // merged instead of being replayed one by one.
         pending.image = image.clone();
         let mut removed_names: BTreeSet<_> = changes.removed_topics.values().cloned().collect();
         for (id, name) in &changes.removed_topics {
             self.departed_traffic
                 .lock()
                 .add_deleted(*id, std::iter::empty());
-            // The first change of a name chooses its queue, and no healthy one may wait for a hanging disk.
+
+            // All changes of one partition name go to the queue of the directory that gets the
+            // first of them. Damaged logs on hanging disks are queued first and those on working
+            // disks last, so that no job of a working directory has to wait for a hanging disk.
             let damaged = self.dirs.damaged_logs(&|it| it.topic == *name).into_iter();
             let (hanging, working) = damaged.partition(|(_, dir)| dir.watch.is_hanging());
             pending.delete_damaged(hanging);
@@ -129,7 +138,9 @@ impl ReplicaManager {
         pending.claim_jobs()
     }
 
-    /// The update of the directory that has the replica, or an unfinished change of its name.
+    /// Returns the update to which a change of this partition belongs: that of the directory with
+    /// an unfinished change of the same name, or else that of the replica's directory. Returns
+    /// `None` if there is neither.
     fn update_for<'a>(
         &self,
         pending: &'a mut PendingUpdates,
@@ -154,6 +165,7 @@ impl ReplicaManager {
         let key = (topic.id, index);
         let was_offline = self.forget_missing_log(key);
         if let Some(partition) = self.partition(topic.id, index) {
+            // Requests are refused from now on, even if the job that deletes the files has to wait.
             partition.mark_removed(removal);
             // The removal waits for both directories of a move, and must not hold up the healthy one.
             if let Some(target) = partition.hanging_move_target()
@@ -215,7 +227,10 @@ impl ReplicaManager {
         if changes.configs.is_empty() && !concerns_all {
             return;
         }
-        // The proof of each directory names the topics of all.
+
+        // The file of synced topics in each directory lists all such topics, also those without a
+        // replica there. So every directory with an outdated file needs a job, and so does one
+        // whose running job may still store the old list.
         let synced = config::synced_topics(&self.options.current(), image);
         for dir in self.dirs.dirs() {
             if !dir.sync_proof.is_current(&synced) || pending.queues.contains_key(&dir.id()) {
@@ -246,7 +261,8 @@ impl ReplicaManager {
         }
     }
 
-    /// The job is a task of the node, since logs must not be closed before its end.
+    /// Starts the job that applies the queued changes of a directory. It runs as a task of the
+    /// node, so that a stop waits for it before the logs are closed.
     fn start_job(self: &Arc<Self>, dir: &Arc<LogDir>, tasks: &Tasks) -> oneshot::Receiver<()> {
         let this = self.clone();
         let dir = dir.clone();
@@ -267,8 +283,12 @@ impl ReplicaManager {
         loop {
             let mut pending = self.pending_updates.lock();
             let Some(update) = pending.queue_of(dir).waiting.take() else {
-                // Fetchers and coordinators have missed the changes of such a queue. If the disk still
-                // hangs, `review_dir` follows.
+                // The queue is removed under the same lock that has shown it to be empty, so a
+                // later change starts a new job.
+                //
+                // If the node has gone on without this directory, fetchers and coordinators have
+                // looked at its partitions too early. These are therefore applied once more. If the
+                // disk still counts as hanging, `review_dir` does that when its state changes.
                 let late = pending
                     .queues
                     .remove(&dir.id())

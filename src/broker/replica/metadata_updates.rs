@@ -51,8 +51,10 @@ impl ReplicaManager {
                 }
             }
         }
-        // This precedes the creations below. Checkpoints identify a log by its name, so after a crash a
-        // new log would get the offsets of a removed one with the same name.
+
+        // The checkpoints are rewritten before the new logs below are created. They identify a log
+        // by its name, so after a crash a new log would get the offsets of a removed one with the
+        // same name.
         for affected in with_removals
             .values()
             .filter(|_| !update.removed_names.is_empty())
@@ -60,6 +62,9 @@ impl ReplicaManager {
             let _operation = dir.watch.begin();
             self.rewrite_checkpoints(affected, &update.removed_names);
         }
+
+        // A log is not created while a checkpoint file with offsets of its topic is outdated. That
+        // may be why the creation has failed, so these files are written first.
         let is_retry = |key| self.failed_creations.lock().contains(key);
         if update.changed.iter().any(is_retry) {
             let _operation = dir.watch.begin();
@@ -145,6 +150,9 @@ impl ReplicaManager {
         if registration.has_leader() && registration.isr.contains(&self.node) {
             partition.was_in_sync.store(true, Ordering::Relaxed);
         }
+
+        // The hold is set before the new role, so that the leader serves no request in between. It
+        // is queued only afterwards, because tiered storage needs the role.
         let is_held = partition.hold_if_incomplete(registration, self.has_crashed());
         if let Err(fault) = partition.set_leader_and_isr(role, &image.brokers) {
             self.background.report_fault(&partition.name, &fault);
@@ -236,7 +244,10 @@ impl ReplicaManager {
                 ));
                 partition.set_eligible_copy(is_eligible_copy);
                 self.partitions.write().insert(key, partition.clone());
-                // The creation may have hung until another replica took over.
+
+                // The creation may have hung on its disk until another replica took over. The
+                // partition did not exist then, so nobody has announced the newer epoch to it, and
+                // it would start to act in the outdated role of `registration`.
                 let newest = self.pending_updates.lock().image.clone();
                 if let Some(newer) = newest.partition_by_id(topic.id, index)
                     && newer.leader_epoch > registration.leader_epoch
@@ -341,6 +352,9 @@ impl ReplicaManager {
         // The next retention and expiry rounds find the partition removed and drop its timers.
         partition.queue_for_cleanup();
         partition.reschedule_producer_expiry();
+
+        // This waits for a running truncation or change of the role, and keeps a move from starting
+        // while the files are renamed.
         let _transition = partition.transition.lock();
         let current_move = partition.current_move.lock().take();
         let mut dirs = vec![partition.dir()];
@@ -362,6 +376,8 @@ impl ReplicaManager {
     /// get the offsets of the deleted one. An offset of 0 means the same as none, and can stay until
     /// the next round.
     fn rewrite_checkpoints(&self, dir: &Arc<LogDir>, topics: &BTreeSet<Arc<str>>) {
+        // The renames to `-delete` are made durable first. Otherwise a crash could bring back a log
+        // whose offsets are no longer in the checkpoints.
         self.handle_failed_dirs(Vec::from_iter(self.dirs.sync(dir)));
         self.write_checkpoints(dir, Checkpoints::with_topics(dir, topics));
         self.background.request_checkpoint();

@@ -8,7 +8,8 @@ use barnabas_base::{LeaderEpoch, TopicId};
 use barnabas_log::excerpt::Excerpt;
 use barnabas_log::remote_part::History;
 
-/// The remote store and the list of its segments. No method waits on the thread of its caller.
+/// The remote store and the list of its segments, which is the topic `__remote_log_metadata`. No
+/// method blocks the thread of its caller.
 pub trait RemoteTier: Send + Sync {
     /// The records at an offset below the first local segment. If they are not in the cache, their
     /// download begins, and the waiters of the partition are woken at its end.
@@ -26,7 +27,8 @@ pub trait RemoteTier: Send + Sync {
         timestamp: i64,
     ) -> BoxFuture<'static, Result<Option<i64>, RemoteFault>>;
 
-    /// What the list says of the remote segments that agree with the log.
+    /// Summarizes the remote segments in `__remote_log_metadata` whose leader epochs agree with the
+    /// local log.
     fn summary(
         self: Arc<Self>,
         partition: (TopicId, i32),
@@ -85,7 +87,8 @@ pub struct RemoteSummary {
     pub max_timestamp: Option<i64>,
 }
 
-/// The tier of a node that has one. The tier owns the partitions, so they must not own it.
+/// The remote tier, if this node has one. The reference is weak because the tier holds references
+/// to the partitions.
 #[derive(Debug, Default)]
 pub(crate) struct TierSlot(pub(crate) OnceLock<Weak<dyn RemoteTier>>);
 

@@ -29,7 +29,8 @@ struct Debt {
 }
 
 impl Throttler {
-    /// Waits until the earlier transfers are paid for at the current rate, and counts this one.
+    /// Waits until the current rate allows the bytes of all earlier transfers, and then counts this
+    /// one. So a transfer never waits for its own bytes, however large it is.
     pub async fn take(&self, bytes: u64, current_rate: impl Fn() -> i64) {
         let _turn = self.queue.lock().await;
         loop {
@@ -77,7 +78,8 @@ impl Debt {
         self.bytes
     }
 
-    /// Adds bytes, which take at most one minute, and returns when the whole debt is repaid.
+    /// Adds `bytes` to the debt, but no more than the rate allows in one minute. Returns when the
+    /// whole debt will be repaid.
     fn charge(&mut self, bytes: u64, rate: f64, now: Instant) -> Instant {
         let rate = rate.max(f64::EPSILON);
         if rate != self.rate {

@@ -72,7 +72,9 @@ impl ReplicaManager {
                 .extend(keys.iter().copied());
             let late = tasks::spawn_blocking(move || this.check_transactions(keys)).await;
             let late = late.unwrap_or_default();
-            // A producer may write records with old timestamps, so one sighting proves nothing.
+
+            // A producer may write records with old timestamps, so a transaction can look late
+            // while it is active. It is reported only if two checks in a row find it unchanged.
             let lasts = |(key, (_, open)): &(&PartitionKey, &(_, OpenTransaction))| {
                 before.get(*key).is_some_and(|(_, earlier)| earlier == open)
             };
@@ -98,6 +100,9 @@ impl ReplicaManager {
     fn check_transactions(&self, keys: HashSet<PartitionKey>) -> LateTransactions {
         let check = |key: PartitionKey| {
             let partition = self.partition(key.0, key.1)?;
+
+            // The flag is cleared before the log is looked at. An append that opens a transaction
+            // meanwhile either is seen below, or finds the flag cleared and queues the partition.
             partition
                 .is_transaction_watched
                 .store(false, Ordering::SeqCst);

@@ -57,9 +57,15 @@ impl Partition {
         if !self.may_be_cleaned() || !is_compacted || self.is_uncleanable.load(Ordering::Acquire) {
             return (None, next_ms);
         }
+
+        // A backup needs the segments as they are, so the partition is checked again in the next
+        // round.
         if self.is_pinned() {
             return (None, Some(clock::wall_ms()));
         }
+
+        // The generation is read before the range is chosen. If a truncation comes at any later
+        // time, the compaction finds another generation and does not use this range.
         let generation = self.compaction.generation();
         let stable = self.offsets().end_offset(FetchIsolation::TxnCommitted);
         let dir = self.dir();
@@ -199,6 +205,10 @@ impl ReplicaManager {
                 let Some(dir) = this.dirs.dir(dir) else {
                     return Vec::new();
                 };
+
+                // If the disk of this directory hangs, its turn is given up so that the other
+                // directories are still compacted. The job itself cannot be cancelled, and is
+                // awaited without the turn.
                 let turn = turns.lock().await;
                 let mut cleaning = pin!(this.clean_partitions(keys, &tasks));
                 tokio::select! {
@@ -294,7 +304,9 @@ impl ReplicaManager {
             throttler: Throttler::default(),
             tasks: tasks.clone(),
         };
-        // A round must not compact a range that it has selected before this compaction.
+
+        // This changes the generation, so that a regular round drops a range which it has chosen
+        // before this compaction.
         let _exclusive = partition.compaction.interrupt();
         let mut compacted_from = None;
         // A full key map leaves a part of the range for the next pass.
@@ -325,19 +337,27 @@ impl ReplicaManager {
         }
         let started = clock::now();
         debug!(partition = %partition.name, ?part, "a log is being compacted");
-        // After a crash, consumers would find no value of a key below an older high watermark.
+
+        // The high watermark is checkpointed first. After a crash it starts from the checkpoint,
+        // and with an older one, consumers could find a key's old value removed and its new value
+        // not visible yet.
         let files = Checkpoints {
             high_watermarks: true,
             ..Checkpoints::default()
         };
         self.write_checkpoints(&partition.dir(), files);
         let mut progress = CleaningProgress::new(started);
+
+        // The counter rises before and after the compaction, so that the backup can detect one that
+        // has overlapped with its copy.
         partition.compaction.steps.fetch_add(1, Ordering::SeqCst);
         let cleaned = cleaner::clean_log(CleaningJob {
             log: &partition.log,
             range: *part,
             memory: memory_per_thread(&self.options.current().config),
             now_ms: clock::wall_ms(),
+            // A replica that is out of sync may have a record but not yet its tombstone or marker.
+            // If these were removed here, it would keep that record for good.
             keeps_expired: !partition.leader_and_isr().has_all_in_sync(),
             // The partition has reported the fault.
             flush: &mut || partition.flush_now().map_err(|_| CleaningError::Aborted),

@@ -67,8 +67,9 @@ impl ReplicaManager {
         self.start_move_workers(tasks);
     }
 
-    /// Has a task of its own, because neither metadata changes nor flushes may wait for the files of
-    /// other processes.
+    /// Syncs the directories of new logs. This has a task of its own, because a sync of the file
+    /// system also writes the files of other processes, and neither metadata changes nor flushes
+    /// may wait for that.
     async fn sync_new_logs(self: &Arc<Self>, tasks: &Tasks) {
         let has_new_logs = &self.background.has_new_logs;
         while tasks.until_stopped(has_new_logs.notified()).await.is_some() {
@@ -158,12 +159,18 @@ impl ReplicaManager {
             for key in self.failed_creations.lock().iter() {
                 self.background.reapplied.insert(*key);
             }
+
+            // Applying the metadata again to any one partition is enough. That reads the flag, and
+            // gives all logs their options again.
             if self.has_outdated_proof.load(Ordering::Acquire)
                 && let Some(any) = self.partitions.read().keys().min()
             {
                 self.background.reapplied.insert(*any);
             }
-            // A failed directory also causes a retry, and even an empty job checks those that are left.
+
+            // The failure of a directory also schedules this retry. Each job ends by checking
+            // whether the node still has the directories that it needs, so an empty one is started
+            // here.
             jobs.work_for(DirectoryId::UNASSIGNED);
         }
     }
@@ -192,11 +199,14 @@ impl ReplicaManager {
     }
 
     fn checkpoint_dir(&self, dir: &Arc<LogDir>, mut due: Checkpoints) {
-        // The high watermarks must not wait for the flushes.
+        // The high watermarks are written first, because the flushes below can take long.
         if std::mem::take(&mut due.high_watermarks) {
             self.checkpoint_high_watermarks(dir);
         }
         let partitions = due.recovery_points.then(|| self.partitions_in(dir));
+
+        // These flushes create resume points, which a recovery uses only once the checkpointed
+        // recovery point has reached them. So they precede the checkpoint.
         for partition in partitions.iter().flatten() {
             partition.checkpoint_active_segment();
         }

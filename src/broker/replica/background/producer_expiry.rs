@@ -15,7 +15,8 @@ use barnabas_log::producers::PRODUCER_BYTES;
 use barnabas_os::tasks::Tasks;
 use barnabas_os::{clock, memory};
 
-/// The longest time between two checks of a partition with producers. They show since when each is silent.
+/// The longest time between two checks of a partition with producers. The offsets that these checks
+/// record show how long each producer has been silent.
 const CHECK_INTERVAL_MAX_MS: i64 = 10 * 60_000;
 
 impl Partition {

@@ -64,6 +64,8 @@ impl Partition {
             self.log_deleted_segments(&retained.plan);
             self.background.request_checkpoint();
             self.delete_files_later(retained.deleted_files);
+
+            // Waiting fetches may now be below the log start offset, and must get their error.
             self.wake_all();
             if !retained.has_more {
                 return retained.plan.next_check_ms;

@@ -54,6 +54,10 @@ impl ReplicaManager {
         loop {
             let has_leftovers = jobs.can_start();
             let round_at = last_at.map_or(first_at, |last| last + interval());
+
+            // A round needs both work and the end of the pause. This future is dropped whenever
+            // another branch below is ready. That loses nothing, because it only waits, and the
+            // partitions are taken from the queue in its branch.
             let round = async {
                 tokio::select! {
                     biased;

@@ -55,6 +55,9 @@ impl ReplicaManager {
         if !unreported.is_empty() {
             self.background.dir_assignments.wake.notify_one();
         }
+
+        // The lock is released first, because `dir_to_register` can wait for a move that is copying
+        // its last records.
         drop(unreported);
         let assignment = |key: PartitionKey| {
             if self.lost_logs.lock().contains_key(&key) {
@@ -79,6 +82,8 @@ impl ReplicaManager {
     pub fn requeue_dir_assignments(&self, replicas: &[(TopicId, i32, DirectoryId)]) {
         let keys = replicas.iter().map(|(topic, index, _)| (*topic, *index));
         for &(topic, index, dir) in replicas {
+            // Taking the report has cleared the withdrawals and the requests for an election, so
+            // they are restored along with the keys.
             if dir == LOST && self.failed_creations.lock().contains(&(topic, index)) {
                 self.withdrawn_creations.lock().insert((topic, index));
             }

@@ -61,6 +61,8 @@ impl ReplicaManager {
         let around = self.dirs.dir_containing(&failure.path);
         let dir = around.or_else(|| self.dirs.log(topic_partition).map(|log| log.dir));
         if let Some(dir) = dir {
+            // If `meta.properties` is still there, the disk works, and somebody has removed the
+            // files of this one log.
             if failure.kind == FailureKind::MissingFile && dir.is_accessible() {
                 self.take_log_offline(topic_partition);
                 return;

@@ -52,6 +52,9 @@ impl ReplicaManager {
             }
             return;
         };
+
+        // Taking the new role needs the lock of the log, which a hanging write may hold. The
+        // announcement needs no lock, and makes the partition refuse requests in its old role.
         partition.announce_epoch(registration.leader_epoch);
         self.apply_assigned_dir(image, &partition, registration);
     }
@@ -75,9 +78,12 @@ impl ReplicaManager {
         }
     }
 
-    /// A replica must not withdraw into the eligible leader replicas: it could not be elected there,
+    /// Whether this node leads the partition, and enough other replicas are in sync to take over.
+    ///
+    /// If the ISR fell below `min.insync.replicas`, the controller would move the replica to the
+    /// eligible leader replicas. It could not be elected there while its directory counts as lost,
     /// and Kafka's controllers clear that list when it reports its directory again. So replicas
-    /// withdraw one by one as leaders, and followers leave the ISR by their lag.
+    /// withdraw one by one, each when it is the leader. Followers leave the ISR through their lag.
     fn can_hand_over(
         &self,
         image: &MetadataImage,

@@ -68,6 +68,9 @@ impl ReplicaManager {
         }
         let _operation = dir.watch.begin();
         self.handle_failed_dirs(Vec::from_iter(self.dirs.checkpoint_starts(&dir)));
+
+        // `checkpoint_starts` returns no error for a full disk or an offline directory, so both are
+        // checked here. The deletion must not be acknowledged in either case.
         if Checkpoints::outdated(&dir).log_start_offsets || self.dirs.dir(dir.id()).is_none() {
             return Err(PartitionFault::Offline);
         }

@@ -91,7 +91,8 @@ impl ReplicaManager {
                 continue;
             }
             if self.can_copy_from_leader(registration) {
-                // The controller may remember the replica as complete. It sees a new disk by itself.
+                // The controller may still count this replica as having all records. It notices a
+                // replaced disk by its new directory id, but a removed log has to be reported.
                 if is_removed {
                     warn!(partition = %name, "the log of a replica is missing, it is copied from the leader");
                     self.report_lost_log((topic.id, index), name);
@@ -111,6 +112,8 @@ impl ReplicaManager {
     }
 
     fn report_lost_log(&self, key: PartitionKey, name: TopicPartition) {
+        // The offsets in the checkpoints are what has revealed the loss. They must stay until the
+        // metadata records it, or the start after another crash would create an empty log.
         self.dirs.keep_offsets_of_lost_log(&name);
         self.lost_logs.lock().insert(key, name);
         self.background.dir_assignments.insert(key);
@@ -143,9 +146,13 @@ impl ReplicaManager {
         registration.has_leader() && !registration.isr.contains(&self.node)
     }
 
-    /// The broker epoch that a clean shutdown records. The next process would take an eligible copy
-    /// for a log that was put back, so the controller must take it out of the ELR as after a crash.
-    /// Nor may a restart hide a crash whose logs were not compared.
+    /// The broker epoch for the clean shutdown file, or -1 if the controller must treat the next
+    /// start like one after a crash. There are two such cases.
+    ///
+    /// An eligible copy is incomplete, but the next process would take it for the original log that
+    /// was put back. The controller must therefore remove it from the eligible leader replicas. And
+    /// a log that has not been compared with the others since a crash must not become trusted
+    /// through a mere restart.
     pub(crate) fn epoch_of_clean_shutdown(&self, broker_epoch: i64) -> i64 {
         let is_in_doubt = self
             .partitions()

@@ -105,7 +105,9 @@ impl ReplicaManager {
         &self,
         requests: &[(TopicPartition, String)],
     ) -> Vec<Result<(), DirMoveFault>> {
-        // An idle disk may hang unnoticed. This write waits for it without the lock of a healthy log.
+        // A disk is only found to hang while something uses it. So a checkpoint is written to each
+        // target directory first. If that hangs, this thread holds no lock of a healthy log, as it
+        // would during the creation of the future log.
         for dir in self
             .dirs()
             .dirs()
@@ -174,6 +176,9 @@ impl ReplicaManager {
         dir: &Arc<LogDir>,
     ) -> Result<(), DirMoveFault> {
         let _transition = partition.transition.lock();
+
+        // The removal of a partition takes the same lock to cancel its move. So either this check
+        // sees the removal, or the removal sees the new move.
         if partition.is_removed() {
             return Err(DirMoveFault::NoReplica);
         }
@@ -212,6 +217,9 @@ impl ReplicaManager {
         let topic_partition = &partition.name;
         let now_ms = clock::wall_ms();
         let mut log = partition.log.lock();
+
+        // The log has no files, so only its directory changes. Each directory has its own fetchers,
+        // which is why the metadata is applied to the partition again.
         if log.is_creation_pending() {
             self.dirs()
                 .move_unwritten_log(topic_partition, &mut log, dir, now_ms)?;
@@ -403,6 +411,10 @@ impl ReplicaManager {
         let to = replica_move.future_log.dir.id();
         let mut stage = replica_move.stage.lock();
         let before = *stage;
+
+        // The metadata is checked while the stage is locked, and `confirm_move` takes that lock
+        // after the metadata has changed. So one of the two sees the change of the other, and the
+        // move cannot wait for metadata that has already arrived.
         if before == MoveStage::Registered || partition.assigned_dir() == Some(to) {
             *stage = MoveStage::Registered;
             return true;
@@ -428,6 +440,10 @@ impl ReplicaManager {
         self.dirs().checkpoint_log_dir(&future_log.dir)?;
         drop(operation);
         let mut moving = partition.current_move.lock();
+
+        // No lock was held during the copy, so the move may have been cancelled or replaced by
+        // another one. From here on, the lock of `current_move` prevents that, and the lock of the
+        // log keeps its end where it is.
         let is_current = |current: &Arc<ReplicaMove>| Arc::ptr_eq(current, replica_move);
         let is_over = replica_move.has_ended() || partition.check_online().is_err();
         if !moving.as_ref().is_some_and(is_current) || is_over {
@@ -462,6 +478,10 @@ impl ReplicaManager {
             to = %promoted.dir.path().display(),
             "moved the replica to another log directory"
         );
+
+        // The log's offsets now belong in the checkpoints of the new directory, and must leave
+        // those of the old one. Writing a checkpoint locks each log, so the locks were released
+        // first.
         for dir in [&promoted.dir, &before] {
             if let Err(fault) = self.dirs().checkpoint_log_dir(dir) {
                 self.take_dir_offline(dir, fault);
@@ -529,6 +549,8 @@ impl CopyJob<'_> {
             // With constant appends the copy never catches up, so a few steps near the end are
             // enough.
             let is_close = is_near && (here == end || rounds == NEAR_END_STEPS_MAX);
+
+            // The flush near the end leaves little to sync in `finish_move`, which blocks appends.
             if is_close || unflushed >= FLUSH_BYTES {
                 unflushed = 0;
                 flush_future_log(future_log)?;

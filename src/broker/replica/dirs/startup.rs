@@ -87,6 +87,9 @@ impl ReplicaManager {
         self.with_current_options(&self.dirs.dirs(), image, |config_of| {
             self.update_partitions(image, partitions, None, config_of);
         });
+
+        // This must precede the first append and `forget_previous`. It needs the old checkpoints to
+        // see which of their offsets lie beyond the recovered logs.
         self.handle_failed_dirs(self.dirs.correct_checkpoints());
         self.dirs.forget_previous();
         for (topic, topic_partition) in resumable_moves {
@@ -191,6 +194,9 @@ impl ReplicaManager {
         let is_done = Some(used.dir.id()) == registered;
         self.dirs.replace_log(&topic_partition, used);
         let mut log = other.log.lock();
+
+        // The other log is deleted only if the metadata agrees with the choice, or if its topic is
+        // gone. Otherwise it may have records that the chosen one lacks, so it is kept as a stray.
         let deleted = if is_done || is_deleted(other.topic_id) {
             other.dir.delete(&mut log).map(Some)
         } else {
@@ -251,6 +257,10 @@ impl ReplicaManager {
                 continue;
             }
             let is_assigned = assigned_dir(it, self.node) == Some(dir.id());
+
+            // The metadata names the new directory only after the copy has nearly caught up. The
+            // copy can still lack the last records, so it is used only if the original cannot come
+            // back.
             if is_assigned && !self.dirs.has_offline() && !self.dirs.has_damaged(&topic_partition) {
                 warn!(partition = %topic_partition, "the original log is missing, using its future log instead");
                 if let Some(Err(fault)) = self.dirs.promote_orphaned_future(&topic_partition) {

@@ -40,6 +40,9 @@ impl ReplicaManager {
     ) {
         let options = self.options.current();
         let topics = config::synced_topics(&options, image);
+
+        // If a file cannot be changed, it may still claim that a topic syncs every record. To keep
+        // that true, the logs sync every record whatever their options say, until a retry succeeds.
         let is_restricted = dirs.iter().all(|it| self.restrict_proof(it, &topics));
         update(&|topic| {
             let mut config = config::partition_config(&options, image, topic);
@@ -48,7 +51,9 @@ impl ReplicaManager {
             }
             config
         });
-        // A full directory must not keep the others from their proofs.
+
+        // `count` visits all directories, whereas `any` would stop at the first failure. A full
+        // directory must not keep the others from storing their proofs.
         let failures = dirs.iter().filter(|it| !self.extend_proof(it, &topics));
         if !is_restricted || failures.count() > 0 {
             self.has_outdated_proof.store(true, Ordering::Release);
@@ -57,7 +62,8 @@ impl ReplicaManager {
         }
     }
 
-    /// Returns false if this has to be repeated.
+    /// Removes all topics but `topics` from the proof of a directory. Returns false if this has to
+    /// be repeated.
     fn restrict_proof(&self, dir: &Arc<LogDir>, topics: &SyncedTopics) -> bool {
         if dir.sync_proof.is_current(topics) || self.dirs.dir(dir.id()).is_none() {
             return true;
@@ -71,6 +77,7 @@ impl ReplicaManager {
         true
     }
 
+    /// Flushes the logs of `topics` in a directory, and then adds these topics to its proof.
     /// Returns false if this has to be repeated.
     fn extend_proof(&self, dir: &Arc<LogDir>, topics: &SyncedTopics) -> bool {
         if dir.sync_proof.is_current(topics) || self.dirs.dir(dir.id()).is_none() {

@@ -18,11 +18,13 @@ impl Partition {
         self.compaction.steps.load(Ordering::SeqCst).into()
     }
 
-    /// Keeps compaction and deletions off the segments until a time, or with `None` no longer.
+    /// Keeps compaction and retention from changing the segments until the given time. `None`
+    /// allows them again.
     pub fn pin_segments(&self, until: Option<Instant>) {
         *self.compaction.pinned_until.lock() = until;
     }
 
+    /// Whether a backup currently needs the segments as they are.
     pub(crate) fn is_pinned(&self) -> bool {
         self.compaction
             .pinned_until
@@ -30,7 +32,8 @@ impl Partition {
             .is_some_and(|until| clock::now() < until)
     }
 
-    /// Empties the log of a partition without a leader. This and the next two block on disk I/O.
+    /// Empties the log of a partition without a leader, so that it continues after `history`. Like
+    /// the other steps of a restore, this blocks on disk I/O.
     pub fn begin_restore(&self, history: &History) -> Result<(), PartitionFault> {
         if self.reader().log_end_offset().max(history.end_offset) == 0 {
             return Ok(());

@@ -34,8 +34,9 @@ pub async fn wait_until_committed_by(
     partition.flush_if_required(end_offset).await?;
     let is_committed = || partition.is_committed(end_offset, epoch);
     match wait_until(&partition, is_committed, timeout).await {
-        // A response may have waited behind others of its connection. After an error, a producer
-        // without idempotence would write the committed records again.
+        // Responses are sent in the order of their requests, so this wait may begin only after the
+        // leader has changed. If the records were committed before that, the response is a success.
+        // After an error, a producer without idempotence would write them a second time.
         Err(PartitionFault::NotLeader | PartitionFault::NoReplica)
             if partition.leadership().has_committed(end_offset, epoch) =>
         {
@@ -43,6 +44,8 @@ pub async fn wait_until_committed_by(
         }
         waited => waited?,
     }
+
+    // As in Kafka, the size of the ISR is checked again after the commit.
     if partition.leadership().state().has_min_isr() {
         Ok(())
     } else {
@@ -72,6 +75,9 @@ async fn wait_until(
     if is_done()? {
         return Ok(());
     }
+
+    // The first check spares most requests the registration. The loop checks again after it, so a
+    // change in between is not missed, and `Notify` keeps a wake-up that comes before the wait.
     let waker = Arc::new(Notify::new());
     let _place = partition.waiters.register(&waker);
     let mut timeout = pin!(timeout);

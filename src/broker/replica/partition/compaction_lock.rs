@@ -37,6 +37,8 @@ impl CompactionLock {
 
     /// Stops a running compaction and blocks until it has ended.
     pub(crate) fn interrupt(&self) -> Interruption<'_> {
+        // The generation changes before the wait for the lock. A running compaction checks it after
+        // each batch, and so gives up the lock soon.
         self.generation.fetch_add(1, Ordering::AcqRel);
         Interruption {
             generation: &self.generation,
@@ -47,6 +49,8 @@ impl CompactionLock {
 
 impl Drop for Interruption<'_> {
     fn drop(&mut self) {
+        // A range is chosen without the lock, so one may have been chosen during the truncation.
+        // This second change makes it invalid too.
         self.generation.fetch_add(1, Ordering::AcqRel);
     }
 }

@@ -79,6 +79,9 @@ pub(super) fn log_config(topic: &TopicConfig, broker: &BrokerConfig) -> LogConfi
 
 fn tiering(topic: &TopicConfig, broker: &BrokerConfig) -> Option<Tiering> {
     let or = |own: i64, inherits: i64, other: i64| if own == inherits { other } else { own };
+
+    // In the options of a topic, -2 for a local retention means that of the whole topic, and -1 for
+    // a copy lag means the local retention.
     let local_retention_ms = or(topic.local_retention_ms, -2, topic.retention_ms);
     let local_retention_bytes = or(topic.local_retention_bytes, -2, topic.retention_bytes);
     (topic.remote_storage_enable && broker.remote_store().is_some()).then(|| Tiering {
@@ -142,8 +145,11 @@ pub(crate) fn synced_topics(options: &EffectiveOptions, image: &MetadataImage) -
     }
 }
 
-/// Whether a transaction can have synced records while the broker's option does not sync its state.
-/// Followers of the coordinators cannot see which topics a transaction has, so this holds for all.
+/// Whether any topic of a user has its own `flush.messages=1`.
+///
+/// The records of a transaction can then survive a power loss, so the state of the transaction must
+/// survive it too. The followers of the coordinators' topics cannot see which topics a transaction
+/// includes, so the state of all transactions is synced.
 pub(crate) fn has_synced_user_topic(image: &MetadataImage) -> bool {
     topics_with_own_flush(image).any(|(name, syncs)| syncs && !is_internal_for_tools(name))
 }
@@ -208,9 +214,13 @@ pub(crate) fn partition_config(
     }
     if topic == REMOTE_LOG_METADATA_TOPIC {
         let log = Arc::make_mut(&mut config.log);
-        // Synced records leave the disk because of this list, so no power loss may shorten it.
+
+        // This topic lists the remote segments, and local segments are deleted on the strength of
+        // its records. So no power loss may shorten it.
         log.flush_messages = 1;
-        // Only records in this list let segments leave a disk that an outage of the store has filled.
+
+        // If an outage of the remote store has filled the disk, segments can be deleted only after
+        // their copies are recorded in this topic. So its appends may use the reserved space.
         log.uses_reserve = true;
     }
     if [SHARE_GROUP_STATE_TOPIC, REMOTE_LOG_METADATA_TOPIC].contains(&topic) {

@@ -18,8 +18,14 @@ impl Partition {
         append: impl FnOnce(MutexGuard<'_, Log>) -> T,
     ) -> Option<T> {
         let log = self.try_lock_log()?;
-        // A clone would write to a count that all partitions of the directory share.
+
+        // The directory is borrowed, because a clone would write to a reference count that all its
+        // partitions share. The lock cannot make this thread wait: `set_dir` writes it only while
+        // holding the lock of the log, which this thread has.
         let dir = self.dir.read_recursive();
+
+        // The append counts as an operation on the disk. If it hangs, the monitor of the directory
+        // notices that, and gives the other tasks of this worker a new thread.
         let _operation = dir.watch.allows_inline_write().then(|| dir.watch.begin())?;
         Some(append(log))
     }
@@ -49,6 +55,9 @@ impl Partition {
         work: impl FnOnce(MutexGuard<'_, Log>) -> T,
     ) -> Result<T, PartitionFault> {
         let dir = self.dir();
+
+        // The wait for the lock counts as an operation too, because its holder may be waiting for
+        // the disk.
         let _operation = dir.watch.begin();
         Ok(work(dir.watch.lock_unless_stuck(&self.log)?))
     }
@@ -74,7 +83,8 @@ impl Partition {
         Box::pin(self.run_blocking_write(locked)).await?
     }
 
-    /// Whether a lookup may run on the current thread. A write that hangs can hold the lock of an index.
+    /// Whether a lookup may run on the current thread. On a slow disk it may not, even for data in
+    /// the page cache, because a write that hangs can hold the lock of an index.
     pub(super) fn is_disk_working(&self) -> bool {
         self.dir.read_recursive().watch.is_working()
     }

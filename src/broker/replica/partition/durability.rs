@@ -1,8 +1,9 @@
 //! Flushes that produce responses wait for (`flush.messages`) and flushes after a time limit
 //! (`flush.ms`).
 //!
-//! A partition runs one flush at a time for all requests that wait when it begins. A failed sync
-//! is never repeated: the log directory goes offline. A flush that lacks space or a descriptor is.
+//! A partition runs one flush at a time for all requests that wait when it begins. A failed sync is
+//! never repeated: the log directory goes offline. A flush that only lacks disk space or a file
+//! descriptor is repeated.
 
 use std::pin::pin;
 use std::sync::Arc;
@@ -43,7 +44,9 @@ impl Partition {
         }
     }
 
-    /// Requires the flush of `flush.messages` after a recovery, or an append that has failed halfway.
+    /// Requires a flush of the records that `flush.messages` keeps invisible until they are
+    /// durable. An append normally does that, but not for records that a recovery has found, or
+    /// that an append has written before it failed.
     pub(crate) fn require_flush_of_hidden_records(&self) {
         let end = self.reader().log_end_offset();
         if self.visible_end_offset() < end {
@@ -52,8 +55,9 @@ impl Partition {
         }
     }
 
-    /// Records that wait under former limits must not wait longer than new ones. The flush also ends
-    /// the former timer's claim to be the next flush.
+    /// Starts a flush if the options now require earlier flushes than `former` did. Records that
+    /// are already waiting must not wait longer than new ones. The flush also clears
+    /// `is_flush_scheduled`, so that the next append sets a timer with the new `flush.ms`.
     pub(crate) fn flush_if_stricter_than(&self, former: &LogConfig) {
         let config = self.reader().config();
         if config.flush_ms < former.flush_ms || config.flush_messages < former.flush_messages {
@@ -84,6 +88,8 @@ impl Partition {
     /// flushes of their partitions need not.
     #[cold]
     pub fn start_required_flush(self: &Arc<Self>, tasks: &Tasks) {
+        // One waiting task is enough. It clears the flag before it reads the required offset, so it
+        // covers every append that has found the flag set.
         if self.durability.is_flush_queued.swap(true, Ordering::SeqCst) {
             return;
         }
@@ -120,7 +126,9 @@ impl Partition {
     }
 
     async fn flush_in_turn(self: &Arc<Self>, end_offset: i64) -> Result<(), PartitionFault> {
-        // The next turn may be that of a later request, whose flush this one need not wait for.
+        // The flush that is running may already cover these records. Waiting only for the lock
+        // could then mean waiting for the flush of a later request too, so the end of each flush is
+        // also awaited. `turn` lives outside the loop, to keep its place in the queue of the lock.
         let mut turn = pin!(self.durability.flush_lock.lock());
         loop {
             let flushed = self.durability.flushed.notified();
@@ -171,11 +179,15 @@ impl Partition {
     pub(crate) fn flush_present_records(&self) -> bool {
         let log = self.reader();
         let end = self.reader().log_end_offset();
+
+        // A truncation may shorten the log meanwhile. It also makes a running flush count for
+        // nothing, so the offset is checked again after a flush that has succeeded.
         let is_durable = || log.durable_offset() >= end.min(log.log_end_offset());
         is_durable() || (self.flush_now().is_ok() && is_durable())
     }
 
-    /// Whether the first records of the log are deleted because later ones replace them.
+    /// Whether this log is *pruned*: its coordinator deletes the first records once it has written
+    /// later ones that replace them.
     pub(crate) fn is_pruned(&self) -> bool {
         &*self.name.topic == SHARE_GROUP_STATE_TOPIC
     }
@@ -207,6 +219,9 @@ impl Partition {
             // After a failed sync, the next one can succeed although data was lost.
             return Err(PartitionFault::Offline);
         }
+
+        // The flag is cleared before the flush takes its end offset. An append that still finds it
+        // set is covered by this flush, and any later one sets a new timer.
         let is_scheduled = &self.durability.is_flush_scheduled;
         is_scheduled.store(false, Ordering::Release);
         let flush = self.with_log(begin);
@@ -227,6 +242,7 @@ impl Partition {
         });
         match flushed {
             Ok(()) => {
+                // With `flush.messages`, the high watermark may have been waiting for this flush.
                 self.handle_event(Leadership::appended);
                 self.durability.flushed.notify_waiters();
                 Ok(())
@@ -235,7 +251,10 @@ impl Partition {
                 if fault.is_transient() {
                     self.background
                         .request_flush_at(clock::now() + RETRY_DELAY, &self.name);
-                    // The replica would leave the ISR at each attempt, although it holds nothing up.
+
+                    // No records wait for this flush to become visible. On a full disk,
+                    // `write_failed` would take the replica out of the ISR at each retry, although
+                    // it delays nobody.
                     if self.visible_end_offset() == self.reader().log_end_offset() {
                         self.report_fault(&fault);
                         return Err(PartitionFault::write(fault));

@@ -59,6 +59,9 @@ impl FollowerProgress {
     pub(super) fn update_registration(&mut self, brokers: &Brokers) {
         let broker = brokers.registration(self.id);
         let epoch = broker.map_or(UNKNOWN, |it| it.epoch);
+
+        // The registration has changed. The position stays only if the new process has already
+        // fetched, which can happen before its registration reaches this node.
         if epoch != self.registered_epoch && epoch != self.broker_epoch {
             // A restarted broker may have lost records that it had fetched.
             self.forget_position();
@@ -103,8 +106,8 @@ impl FollowerProgress {
         self.log_end_offset = fetch.log_end_offset;
     }
 
-    /// Lets the requests of a session repeat `fetch`, which is at the log end. Returns false unless
-    /// that is the recorded position.
+    /// Lets each further request of a fetch session count as a repetition of `fetch`, which is at
+    /// the log end. Returns false, and does nothing, unless `fetch` is the recorded position.
     pub(super) fn park(&mut self, fetch: &FollowerFetch, parking: &Parking) -> bool {
         let is_recorded = !self.is_lagging()
             && self.broker_epoch == fetch.broker_epoch
@@ -117,7 +120,8 @@ impl FollowerProgress {
         is_recorded
     }
 
-    /// Records the last fetch that has skipped the partition.
+    /// Ends the parking. The last request of the session that has skipped the unchanged partition
+    /// counts as a fetch at the log end.
     fn unpark(&mut self) {
         if let Some(at) = self.parked.take().map(|it| it.fetched_at()) {
             self.caught_up_at = self.caught_up_at.max(Some(at));
@@ -131,6 +135,7 @@ impl FollowerProgress {
 
     /// Marks the follower as lagging if it lacks records and has not caught up for `lag_max`.
     pub(crate) fn check_lag(&mut self, leader_end_offset: i64, lag_max: Duration, now: Instant) {
+        // As in Kafka, a follower that has all records is in sync, however long ago it has fetched.
         if self.log_end_offset != leader_end_offset {
             self.unpark();
             self.caught_up_at

@@ -25,6 +25,8 @@ impl Partition {
         offset: i64,
         isolation: FetchIsolation,
     ) -> Result<FollowerRead, Referral> {
+        // The verdict and the number of truncations are read under one lock. A truncation that
+        // begins later changes that number, and the caller checks it again after its read.
         let has_records = offset < self.offsets().end_offset(isolation);
         let leadership = self.leadership();
         match leadership.referral(has_records, clock::now()) {

@@ -43,7 +43,9 @@ impl Partition {
         if !is_unchanged() {
             return None;
         }
-        // A high watermark at the log end moves only after an append.
+
+        // A follower has to be woken by an append. It also waits for the high watermark, unless
+        // that has reached the log end and can therefore move only after an append.
         let is_follower = read.follower.is_some();
         let awaits_commits = !is_follower || read.high_watermark < read.fetch_offset;
         let lists = [

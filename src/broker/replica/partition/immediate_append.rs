@@ -37,7 +37,10 @@ impl Partition {
         if acks == -1 && !role.has_min_isr() {
             return None;
         }
-        // Validating for a busy log or a slow disk would be in vain, but other appends must not wait for it.
+
+        // If the log is locked or the disk is slow, the batches will go to the blocking pool, and
+        // validating them here would be wasted. The lock is released again at once, because other
+        // appends must not wait for the validation.
         if !self.may_write_inline() {
             return None;
         }
@@ -70,7 +73,10 @@ impl Partition {
             now_ms: clock::wall_ms(),
             verification: TransactionVerification::NotRequired,
         };
-        // Without a response, an error closes the connection before its next request.
+
+        // The batches from the first one that may need a sync are left to `append`. With acks=0, an
+        // error closes the connection, so the batches of later requests must not be appended after
+        // it.
         let results = self.write_inline(|mut log| {
             let headers = valid.iter().map(|it| it.header);
             if let Some(at) =

@@ -124,6 +124,10 @@ impl Partition {
         if requires_min_isr && !role.has_min_isr() {
             return Err(PartitionFault::NotEnoughReplicas.into());
         }
+
+        // Validation runs where its cost is acceptable. A small plain batch is validated here. A
+        // compressed one is tried here within a limit, and otherwise goes to other threads. A large
+        // plain batch is validated by the job that writes it, which leaves `checked` empty for now.
         let needs_codec = batch::is_compressed(&records)
             || (records.len() > INLINE_BYTES
                 && self
@@ -175,7 +179,8 @@ impl Partition {
         Box::pin(self.run_blocking_write(work)).await?
     }
 
-    /// A codec can take far more time and memory than the batch has bytes, and needs no disk.
+    /// Validates a batch on the threads for codecs. A codec can need far more time and memory than
+    /// the size of a batch suggests, and must not occupy the threads that write to a disk.
     async fn validate_on_other_thread(
         self: &Arc<Self>,
         records: Bytes,
@@ -224,7 +229,11 @@ impl Partition {
         }
     }
 
-    /// The leader may change while an append waits for the lock of the log, which the caller holds.
+    /// Checks that this node still leads in the epoch of `role`.
+    ///
+    /// The role was read before the append waited for the lock of the log, which the caller now
+    /// holds. A change of the leader epoch takes that lock too, so the result stays true until the
+    /// batch is written.
     pub(super) fn check_append(
         &self,
         log: &Log,
@@ -237,7 +246,9 @@ impl Partition {
         if self.is_offline() {
             return Err(PartitionFault::Offline);
         }
-        // The election has removed any greater epoch that the files had.
+
+        // When this node became the leader, `start_leader_epoch` removed all higher epochs from the
+        // log. Finding one here is therefore a bug.
         let latest = log.latest_epoch().unwrap_or(epoch);
         Invariant::EpochsRise
             .check_order(latest.0.into(), epoch.0.into())
@@ -261,6 +272,9 @@ impl Partition {
         };
         let has_producer = batch.header.has_producer_id();
         let appended = log.append_validated(batch.borrowed(), context);
+
+        // The lock is released before anybody is woken, so that the next append need not wait for
+        // that.
         drop(log);
         if has_producer {
             self.schedule_producer_expiry();
@@ -276,7 +290,8 @@ impl Partition {
         role: &LeaderAndIsr,
     ) -> Result<LogAppendInfo, LeaderAppendError> {
         match appended {
-            // The write has hung until another replica took over, which lacks the batch.
+            // The write has hung on its disk until another replica took over. That replica lacks
+            // the batch, so even a producer with acks=1 gets an error and sends it again.
             Ok(_) if self.is_outdated(role) => Err(PartitionFault::NotLeader.into()),
             Ok(appended) => Ok(appended),
             Err(AppendError::Rejected(rejection)) => Err(LeaderAppendError::Rejected(rejection)),
@@ -287,6 +302,7 @@ impl Partition {
     pub(crate) fn after_appends<'a>(&self, appends: impl IntoIterator<Item = &'a LogAppendInfo>) {
         let mut has_grown = false;
         for appended in appends {
+            // This also applies to a duplicate, whose first copy may not be flushed yet.
             if appended.flush_deadline != FlushDeadline::NoDeadline {
                 self.schedule_required_flush(appended);
             }

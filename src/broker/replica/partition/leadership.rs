@@ -248,9 +248,13 @@ impl Leadership {
         let is_new_epoch =
             (new.leader, new.leader_epoch) != (self.state.leader, self.state.leader_epoch);
         if !is_new_epoch && new.partition_epoch < self.state.partition_epoch {
-            // A response of the controller was faster than the metadata.
+            // The response to an AlterPartition request has already brought a newer ISR than this
+            // metadata has. Applying the older one would undo that change.
             return self.apply_brokers(brokers, end);
         }
+
+        // This node stops leading. Responses that still wait need to know what it had committed,
+        // because as a follower its high watermark can cover other records at the same offsets.
         if let Some(leading) = self.leading().filter(|_| new.leader != self.local_node) {
             let epochs = leading.first_epoch..=self.state.leader_epoch;
             self.former_lead = Some((epochs, self.high_watermark));
@@ -266,6 +270,10 @@ impl Leadership {
                 };
             }
         } else if is_new_epoch {
+            // All positions of followers are forgotten. A follower may have to truncate its log for
+            // the new epoch, so only its next fetch shows what it has. If this node was the leader
+            // already, it has truncated nothing, and `first_epoch` keeps the waiting requests of
+            // earlier epochs valid.
             self.role = Role::Leading(Leading {
                 first_epoch: self.leading().map_or(new.leader_epoch, |it| it.first_epoch),
                 epoch_start_offset: end.offset,
@@ -315,6 +323,9 @@ impl Leadership {
         let Role::Leading(leading) = &mut self.role else {
             return Err(PartitionFault::NotLeader);
         };
+
+        // The fetch was compared with the log without this lock. If the epoch has changed since,
+        // the log may have been truncated and refilled, and the position proves nothing.
         if epoch != self.state.leader_epoch {
             return Err(PartitionFault::FencedLeaderEpoch);
         }
@@ -369,6 +380,9 @@ impl Leadership {
         for follower in &mut leading.followers {
             follower.check_lag(end.offset, state.limits.lag_max, now);
         }
+
+        // This only proposes a smaller ISR. The high watermark goes on waiting for the lagging
+        // followers until the controller has accepted that, since it could still elect them.
         let stays = |it: &FollowerProgress| state.isr.contains(&it.id) && !it.is_lagging();
         Effects {
             proposed: leading.propose(state, stays),
@@ -384,6 +398,8 @@ impl Leadership {
         end: LogEnd,
         now: Instant,
     ) -> Effects {
+        // The metadata or a new role may have ended the proposal while the request was under way.
+        // The response is then outdated.
         let leading = match &mut self.role {
             Role::Leading(leading) if leading.proposal.as_ref() == Some(proposal) => leading,
             Role::Leading(_) | Role::Following { .. } | Role::Idle => return Effects::default(),
@@ -409,6 +425,9 @@ impl Leadership {
                 };
                 self.replace_state(new, now);
             }
+
+            // The controller has certainly not applied the proposal, because a new member is fenced
+            // or has restarted. The candidates must fetch again before they are proposed again.
             IsrDecision::Ineligible => {
                 leading.proposal = None;
                 let followers = leading.followers.iter_mut();
@@ -431,6 +450,10 @@ impl Leadership {
         let Some(contact) = self.contact_in(epoch) else {
             return Effects::default();
         };
+
+        // The follower may lack some committed records, so its own log end is the limit. A new
+        // leader can report a lower high watermark than the previous one did, but committed records
+        // stay committed, so the value never falls here.
         let committed = high_watermark.min(end.offset);
         Effects {
             log_verified: !std::mem::replace(&mut contact.is_log_verified, true),
@@ -438,7 +461,9 @@ impl Leadership {
         }
     }
 
-    /// The same between two responses. It is ignored while the log may differ from the leader's.
+    /// Like [`Self::leader_committed`], for a high watermark that does not come with a fetch
+    /// response. It is ignored until a response has shown that the local log agrees with the
+    /// leader's.
     pub(crate) fn leader_committed_meanwhile(
         &mut self,
         high_watermark: i64,
@@ -483,6 +508,8 @@ impl Leadership {
 
     /// Handles a truncation, after which the log may also start at another offset.
     pub(crate) fn truncated(&mut self, local_start: i64, end: LogEnd) -> Effects {
+        // The log may have been cut below the high watermark, or started again above it. Everything
+        // below the first local record was committed, because only committed records are deleted.
         self.set_high_watermark(self.high_watermark.max(local_start).min(end.offset))
     }
 
@@ -516,7 +543,10 @@ impl Leadership {
         let Role::Leading(leading) = &mut self.role else {
             return Effects::default();
         };
-        // The previous leader may have committed everything below the start of this epoch.
+
+        // A new member must have all committed records, since it can be elected. This leader's high
+        // watermark may still be lower than its predecessor's, which may have committed everything
+        // below the start of this epoch.
         let required = self.high_watermark.max(leading.epoch_start_offset);
         let state = &self.state;
         let has_deletions = |it: &FollowerProgress| {
@@ -539,6 +569,9 @@ impl Leadership {
             return false;
         };
         let mut committed = end.visible_offset;
+
+        // A follower that has not fetched in this epoch has the offset -1, so nothing is committed
+        // until it does or leaves the ISR.
         for it in &leading.followers {
             if leading.waits_for(it, &self.state) {
                 committed = committed.min(it.log_end_offset);
@@ -569,7 +602,11 @@ impl Leading {
         self.followers.iter().find(|it| it.id == id)
     }
 
-    /// A candidate counts too: it would never reach a high watermark that does not wait for it.
+    /// Whether the high watermark waits for this follower.
+    ///
+    /// A proposed member counts, because the controller may already have accepted it. A candidate
+    /// that keeps pace counts too: under constant appends, it would never reach a high watermark
+    /// that does not wait for it, and so could never join.
     fn waits_for(&self, follower: &FollowerProgress, state: &LeaderAndIsr) -> bool {
         state.isr.contains(&follower.id)
             || self.proposes(follower.id)
@@ -593,6 +630,9 @@ impl Leading {
             return false;
         }
         let outside = state.replicas.iter().filter(|id| !state.isr.contains(id));
+
+        // The only replica without a follower's record is the leader itself, which is always a
+        // member.
         let member = |id: &NodeId| match self.follower(*id) {
             Some(follower) => is_member(follower).then_some((*id, follower.broker_epoch)),
             None => Some((*id, -1)),

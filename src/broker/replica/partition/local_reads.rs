@@ -32,6 +32,8 @@ impl Partition {
 
     /// [`Self::locate_records`], if that needs no read from the disk.
     pub fn locate_immediately(&self, range: &ReadRange) -> Option<LookupResult> {
+        // On a slow disk, only results that need no file are returned here: an offset that is out
+        // of range, or one at the end of the readable records.
         if !self.is_disk_working()
             && (self.reader().log_start_offset()..range.end_offset).contains(&range.offset)
         {
@@ -89,7 +91,10 @@ impl Partition {
                     .await?
             }
         };
-        // The slice keeps its file open, so its aborted records would pass for committed ones.
+
+        // If the segment was deleted meanwhile, its transaction index is gone, but the slice keeps
+        // the file of batches open. Its aborted records would then pass for committed ones, so the
+        // slice must not be sent.
         if !self
             .reader()
             .has_deleted_segment_of(slice.segment_base_offset)

@@ -51,6 +51,7 @@ impl SessionActivity {
 
     pub async fn wait_for_change(&self) {
         loop {
+            // The future is created before the check, so it receives a `notify_waiters` in between.
             let changed = self.changed.notified();
             if !self.state.lock().changed.is_empty() {
                 return;
@@ -96,8 +97,9 @@ impl Drop for Parking {
     }
 }
 
-/// The leader's side of a follower's parked partition. The session reads the partition again when this
-/// value is dropped, and so records a position that the leader has discarded.
+/// The leader's side of a follower's parked partition. Dropping it makes the session read the
+/// partition again. So if the leader discards the follower's position, the next request records it
+/// anew.
 #[derive(Debug)]
 pub(super) struct ParkedFollower(Arc<ParkedFetch>);
 
@@ -105,6 +107,9 @@ impl ParkedFollower {
     /// The time of the last request that has skipped the unchanged partition.
     pub(super) fn fetched_at(&self) -> Instant {
         let activity = self.0.session.state.lock();
+
+        // Once the parking has ended, its time is fixed. Later requests of the session have not
+        // seen the change, and must not count as fetches at the log end.
         *self.0.last_request.get().unwrap_or(&activity.requested_at)
     }
 }

@@ -75,7 +75,7 @@ pub(crate) enum Removal {
     Reassigned,
 }
 
-/// The flushes that a partition owes.
+/// The flushes that a partition still has to do.
 #[derive(Debug, Default)]
 pub(crate) struct Durability {
     /// Records below this offset must be flushed before they are acknowledged.
@@ -119,7 +119,8 @@ pub struct Partition {
     leader_end: OnceLock<Slot>,
     /// The high watermark in the last response that this replica fetched.
     pub(crate) leader_high_watermark: AtomicI64,
-    /// The tail that was set aside last, which a repeated truncation need not copy again.
+    /// The records that were last copied to a `-stray` directory. If their truncation has to be
+    /// repeated, they are not copied again.
     pub(crate) saved_tail: Mutex<Option<Box<OffsetsAndLastEpoch>>>,
     pub(super) waiters: Arc<WaitList>,
     log_end_waiters: Arc<WaitList>,
@@ -136,7 +137,8 @@ pub struct Partition {
     pub(crate) is_transaction_watched: AtomicBool,
     /// Whether the partition is excluded from compaction because its log could not be read.
     pub(crate) is_uncleanable: AtomicBool,
-    /// The compressed batches until the next one is validated on the thread of its connection.
+    /// The number of compressed batches that go straight to another thread, before the next one is
+    /// tried on the thread of its connection.
     pub(super) validations_to_skip: AtomicU8,
     pub(crate) durability: Durability,
     pub(crate) compaction: CompactionLock,
@@ -160,6 +162,9 @@ impl Partition {
         let reader = log.reader;
         let start = reader.local_start().0;
         let end = reader.log_end_offset();
+
+        // The checkpoint is written only now and then, so it can lie below records that were
+        // deleted since. After a power loss it can also lie beyond the end of the log.
         let high_watermark = log.dir.high_watermark(&name).clamp(start, end);
         Self {
             name,
@@ -210,7 +215,8 @@ impl Partition {
     }
 
     pub fn dir(&self) -> Arc<LogDir> {
-        // An inline append holds this lock already.
+        // An inline append calls this while it already holds a read lock. A plain `read` could
+        // deadlock there if a writer were waiting.
         self.dir.read_recursive().clone()
     }
 
@@ -226,19 +232,25 @@ impl Partition {
 
     pub(crate) fn set_assigned_dir(&self, dir: Option<DirectoryId>, has_leader: bool) {
         let before = std::mem::replace(&mut *self.assigned_dir.lock(), dir);
+
+        // This replica has withdrawn and is back, but the partition has no leader. The controller
+        // elects it only at a further report (see `Withdrawal::needs_election`).
         if before == Some(LOST) && dir != before && !has_leader {
             self.withdrawal.lock().needs_election = true;
             self.background.dir_assignments.insert(self.key());
         }
     }
 
-    /// Ends the current role before a hanging disk lets the replica take that of `epoch`.
+    /// Ends the role of any earlier epoch at once. A hanging disk can delay the change to the role
+    /// of `epoch`, and the replica must not go on serving as the leader in that time.
     pub(crate) fn announce_epoch(&self, epoch: LeaderEpoch) {
         if self.announced_epoch.fetch_max(epoch.0, Ordering::SeqCst) < epoch.0 {
             self.wake_all();
         }
     }
 
+    /// Whether the metadata has a newer leader epoch than `role`, which a hanging disk has kept
+    /// this replica from applying.
     pub(crate) fn is_outdated(&self, role: &LeaderAndIsr) -> bool {
         role.leader_epoch.0 < self.announced_epoch.load(Ordering::SeqCst)
     }
@@ -268,7 +280,9 @@ impl Partition {
     }
 
     pub fn wake_all(&self) {
-        // A request that registers meanwhile either sees the change, or is seen in its list.
+        // The caller has just changed the state, perhaps with a mere release store, and `wake_all`
+        // skips a list that looks empty. The fence orders the two. So a request that registers
+        // meanwhile either sees the change in its own check, or is found in the list.
         fence(Ordering::SeqCst);
         self.waiters.wake_all();
         self.log_end_waiters.wake_all();
@@ -309,6 +323,8 @@ impl Partition {
     }
 
     pub fn offsets(&self) -> LogOffsetSnapshot {
+        // The high watermark is read first. The log end and the open transactions are published
+        // before it rises, so the values read afterwards cover all records below it.
         let high_watermark = self.high_watermark.load(Ordering::Acquire);
         LogOffsetSnapshot {
             log_start_offset: self.reader.log_start_offset(),
@@ -329,7 +345,9 @@ impl Partition {
         end_offset: i64,
         epoch: LeaderEpoch,
     ) -> Result<bool, PartitionFault> {
-        // A wrong high watermark takes the partition offline before this lock is released.
+        // The lock is taken before the check. If a high watermark violates an invariant,
+        // `carry_out` takes the partition offline while it holds this lock, so no records are
+        // acknowledged on the strength of that value.
         let leadership = self.leadership();
         self.check_online()?;
         if self.is_outdated(leadership.state()) {
@@ -370,6 +388,9 @@ impl Partition {
     /// Changes the replication state and carries out the effects.
     pub(crate) fn handle_event(&self, event: impl FnOnce(&mut Leadership, LogEnd) -> Effects) {
         let mut leadership = self.leadership.lock();
+
+        // The log end is read after the lock is taken. Events of concurrent appends therefore see
+        // it in rising order, whichever of them gets the lock first.
         let effects = event(&mut leadership, self.log_end());
         self.carry_out(effects, leadership);
     }
@@ -384,7 +405,7 @@ impl Partition {
 
     fn carry_out(&self, effects: Effects, mut leadership: MutexGuard<'_, Leadership>) {
         let high_watermark = leadership.high_watermark();
-        // A follower may truncate its log at any time.
+        // Only a leader's high watermark is checked. That of a follower falls with a truncation.
         if effects.high_watermark_moved
             && leadership.is_leading()
             && let Err(violation) = self.check_commit(high_watermark)
@@ -394,6 +415,10 @@ impl Partition {
         if self.has_violation() {
             return;
         }
+
+        // The end in shared memory rises before readers see the new high watermark, and before the
+        // lock is released for waiting producers. After a kill, it therefore covers every record
+        // that was committed (see `leader_ends`).
         if effects.high_watermark_moved
             && leadership.is_leading()
             && let Some(slot) = self.leader_end.get()
@@ -403,6 +428,9 @@ impl Partition {
         let has_first_commit = effects.high_watermark_moved
             && self.high_watermark() == 0
             && leadership.state().replicas.len() > 1;
+
+        // The copy is stored while the lock is held, so that two events cannot store their values
+        // in the wrong order.
         self.high_watermark.store(high_watermark, Ordering::Release);
         let needs_lag_check = leadership.begin_lag_watch(self.reader.log_end_offset());
         drop(leadership);
@@ -410,7 +438,8 @@ impl Partition {
             self.background.lag_checks.insert(self.key());
         }
         if has_first_commit {
-            // Only the checkpoint distinguishes a removed log from one that never had records.
+            // If somebody removes the files of this log, only a checkpointed offset above 0 shows
+            // that it had records. So the first commit does not wait for the periodic checkpoint.
             self.background.request_high_watermark_checkpoint();
         }
         if effects.high_watermark_moved
@@ -459,7 +488,9 @@ impl Partition {
         } else {
             Ok(())
         };
-        // The first fetch of a follower acknowledges the records that it has recovered.
+
+        // The first fetch of a follower acknowledges all records in its log, including those that a
+        // recovery has found in the page cache. With `flush.messages`, they must be synced first.
         self.require_flush_of_hidden_records();
         self.handle_event(|it, end| it.apply_metadata(new, brokers, end, clock::now()));
         drop((log, transition));
@@ -556,6 +587,7 @@ impl Partition {
     fn delete_records_locked(&self, offset: i64) -> Result<i64, PartitionFault> {
         self.flush_before_pruning()?;
         self.write_locked(|log| {
+            // The role is checked while the log is locked, so it cannot change before the deletion.
             self.check_leader(-1)?;
             let high_watermark = self.high_watermark();
             let offset = if offset == -1 { high_watermark } else { offset };
@@ -583,6 +615,9 @@ impl Partition {
         if !log.advance_log_start_offset(offset).map_err(failed)? {
             return Ok(());
         }
+
+        // While a backup needs the segments, the records become invisible but their files stay.
+        // Retention deletes them later.
         let is_pinned = self.is_pinned();
         let deleted_files = log
             .delete_segments_below(if is_pinned { 0 } else { offset })

@@ -84,6 +84,9 @@ impl Partition {
         access: Access,
         deadline: Instant,
     ) -> Result<RecordSource, PartitionFault> {
+        // The registration precedes the first look at the cache, so the end of a download cannot be
+        // missed. The timeout is needed because a failed download only starts again at the next
+        // look.
         let waker = Arc::new(Notify::new());
         let _registration = self.waiters().register(&waker);
         loop {
@@ -138,11 +141,14 @@ impl Partition {
             })?;
             let mut aborted = Vec::new();
             if let LookupResult::Slice(slice) = &mut found {
-                // No wait brings more records into an excerpt.
+                // An excerpt never grows, so the fetch must not wait for `fetch.min.bytes`.
                 slice.readable.on_older_segment = true;
                 if needs_aborted {
                     aborted = reader.aborted_transactions(*offset, slice)?;
                 }
+
+                // The source can be the local log. If its segment has been deleted meanwhile, the
+                // list of aborted transactions may be incomplete.
                 if reader.has_deleted_segment_of(slice.segment_base_offset) {
                     found = LookupResult::Remote;
                 }
@@ -181,7 +187,9 @@ impl Partition {
             } else {
                 self.read_source(source, count_in).await?
             };
-            // A segment may have left the disk meanwhile.
+
+            // If a local segment was deleted during the count, its records are missing from the
+            // result. The same range is then counted again, this time in remote storage.
             if !(is_local && self.is_remote(start.max(self.reader().log_start_offset()))) {
                 from = end;
                 count = count + found;
@@ -230,7 +238,9 @@ impl Partition {
             let reader = self.reader().clone();
             let search = move || reader.offset_by_time(timestamp, end_offset);
             let found = self.run_blocking_search(search).await?;
-            // Segments may have left the disk between the two searches.
+
+            // If segments were deleted from the disk between the two searches, neither search has
+            // seen their records. The loop then goes on with that part in remote storage.
             if !self.is_remote(local_start) {
                 return Ok(found);
             }

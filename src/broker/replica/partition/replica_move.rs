@@ -14,7 +14,7 @@ use barnabas_log::dirs::LogHandle;
 /// Maximum number of remembered directories for partitions that do not exist yet.
 const PREFERRED_DIRS_MAX: usize = 10_000;
 
-/// The move of a replica. `dir_moves` carries it out.
+/// The move of a replica to another log directory. `dirs/moves.rs` carries it out.
 #[derive(Debug)]
 pub(crate) struct ReplicaMove {
     pub(crate) future_log: LogHandle,
@@ -85,6 +85,8 @@ impl MoveQueue {
     fn try_next(&self) -> Option<PartitionKey> {
         let mut ready = self.ready.lock();
         let key = ready.pop_front();
+
+        // `Notify` stores only one permit, so each worker that takes a move wakes the next.
         if !ready.is_empty() {
             self.wake.notify_one();
         }

@@ -14,6 +14,7 @@ impl Partition {
     /// Queues the partition for the next retention or compaction round, which is cheap if it is
     /// queued.
     pub(crate) fn queue_for_cleanup(&self) {
+        // Each commit gets here, and the flag is almost always set. A load is cheaper than a swap.
         if !self.is_cleanup_queued.load(Ordering::Relaxed)
             && !self.is_cleanup_queued.swap(true, Ordering::AcqRel)
         {
@@ -51,7 +52,8 @@ impl Partition {
         }
     }
 
-    /// Has an open transaction checked until it ends, which is cheap if that is arranged already.
+    /// Queues the partition for the periodic check for hanging transactions, if it has an open
+    /// transaction and is not queued yet.
     pub(crate) fn watch_open_transaction(&self) {
         if self.reader().first_open_txn_offset().is_some()
             && !self.is_transaction_watched.swap(true, Ordering::SeqCst)

@@ -46,6 +46,9 @@ impl Partition {
         if bytes >= range.max_bytes {
             return self.locate_records(range).await;
         }
+
+        // The first lookup finds where `bytes` end. The second one is limited by an offset near
+        // that place instead of by a size, and so ends with a whole batch.
         let portion = ReadRange::new(range.offset..range.end_offset, bytes);
         let portion = match self.locate_records(portion).await? {
             LookupResult::Slice(slice) => slice,

@@ -40,10 +40,15 @@ impl Partition {
         epoch: LeaderEpoch,
     ) -> Result<Option<ClosedSegment>, PartitionFault> {
         let reader = self.reader().clone();
-        // A read of a gigabyte must not count as one operation that hangs.
+
+        // Reading a whole segment takes long on a healthy disk too, so the monitor of the directory
+        // must not count it as one operation.
         let read = move || reader.closed_segment(base_offset, chunk_bytes);
         let read = barnabas_os::tasks::spawn_blocking(read).await;
         let read = read.map_err(|_| PartitionFault::Panicked)?;
+
+        // The role is checked after the read and before its result. If this node has become a
+        // follower meanwhile, a truncation may have changed the segment or caused the error.
         self.check_leader(epoch.0)?;
         read.map_err(|fault| self.read_failed(fault))
     }
@@ -135,6 +140,9 @@ impl Partition {
         epoch: LeaderEpoch,
     ) -> Result<Option<i64>, PartitionFault> {
         let store = |log: &mut Log| log.store_log_start().map(|()| log.log_start_offset());
+
+        // Remote segments below the result will be deleted. A leader with a lower log start offset
+        // would still offer their records, so the start must survive both a crash and an election.
         let stored = self.change_log(store).await?;
         Ok(self.leadership().log_start_of_isr(stored, epoch))
     }

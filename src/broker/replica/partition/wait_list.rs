@@ -72,6 +72,10 @@ impl WaitList {
     }
 
     pub(crate) fn wake_all(&self) {
+        // Most changes have no waiter, and skip the lock. No wake-up is lost by that: a waiter
+        // stores `count` and then reads the state, and this thread has changed the state and now
+        // reads `count`. With sequentially consistent operations on both sides, at least one sees
+        // the other.
         self.changes.fetch_add(1, Ordering::SeqCst);
         if self.count.load(Ordering::SeqCst) == 0 {
             return;

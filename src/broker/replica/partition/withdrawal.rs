@@ -38,6 +38,8 @@ impl Withdrawal {
         is_all_committed: bool,
         now: Instant,
     ) -> bool {
+        // A follower that cannot write only delays commits, so it always leaves the ISR. A leader
+        // leaves only if enough replicas remain in sync without it.
         if state.leader != node {
             self.is_requested = state.isr.contains(&node);
         } else if state.isr.len() > state.required_in_sync()
@@ -51,6 +53,8 @@ impl Withdrawal {
         self.is_requested
     }
 
+    /// Handles a log that is offline until the restart. An only replica does not withdraw, because
+    /// no other could take over.
     pub(crate) fn log_offline(&mut self, state: &LeaderAndIsr) {
         self.is_permanent = state.replicas.len() > 1;
     }

@@ -99,7 +99,10 @@ impl Budget {
             self.served.clear();
             return;
         }
-        // Credit makes up for slow responses during a move. It would make a new move too quick.
+
+        // While a reassignment is running, unused time is saved as credit, which makes up for slow
+        // responses. Without recent demand there is no credit, or the next reassignment would begin
+        // faster than the limit.
         let is_in_use = |at: Instant| now.duration_since(at) < self.window.whole;
         let credit_max = if self.last_demand.is_some_and(is_in_use) {
             self.limit().amount_in(self.window.sample)
@@ -115,6 +118,9 @@ impl Budget {
             return Grant::Bytes(usize::MAX);
         }
         self.last_demand = Some(now);
+
+        // The debt is repaid, so a new round begins. Its bytes are divided by the number of peers
+        // in the last round, as an estimate of how many will ask.
         if self.balance >= 0.0 && !self.served.is_empty() {
             self.peers = std::mem::take(&mut self.served).len();
         }
@@ -133,6 +139,10 @@ impl Budget {
         if self.bytes_per_second == UNLIMITED {
             return;
         }
+
+        // Replicas in sync are never delayed, so they can exceed the limit for any length of time.
+        // The debt from their bytes is capped at one window, or the others could wait for hours
+        // afterwards. Granted bytes always count in full.
         let floor = -self.limit().amount_in(self.window.whole);
         self.balance = (self.balance - in_sync).max(floor.min(self.balance)) - granted;
         if transfer.granted > 0 {

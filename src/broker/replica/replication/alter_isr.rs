@@ -22,7 +22,9 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
 const RETRY_DELAY_MAX: Duration = Duration::from_millis(500);
 /// The most partitions in a request, whose records the controller writes as one batch.
 const PROPOSALS_MAX: usize = 5000;
-/// Kafka has no such bound, so a follower that hangs delays its commits for up to 1.5 times the limit.
+/// The longest time between two checks for lagging followers. Kafka checks at half of
+/// `replica.lag.time.max.ms` without such a bound, so a follower that hangs delays its commits for
+/// up to 1.5 times that limit.
 const LAG_CHECK_INTERVAL_MAX_MS: i64 = 3000;
 
 impl ReplicaManager {
@@ -73,6 +75,10 @@ impl ReplicaManager {
             for (key, proposal) in proposals {
                 let decision = decisions.remove(&key);
                 is_accepted &= matches!(decision, Some(IsrDecision::Accepted { .. }));
+
+                // Without a decision, the controller may or may not have applied the proposal. It
+                // therefore stays in force and is sent again. That is safe, because it names the
+                // partition epoch on which it is based.
                 match decision {
                     Some(decision) => self.apply_decision(key, &proposal, decision),
                     None => self.background.isr_proposals.insert(key),

@@ -116,6 +116,8 @@ impl Truncation {
         own_epoch_end: EpochEnd,
         leader_epoch_end_offset: i64,
     ) -> Option<Self> {
+        // Both logs can agree only as far as both have records of this epoch. A result at or beyond
+        // the log end would remove nothing, and the same response would come again.
         let shared_end = own_epoch_end.end_offset.min(leader_epoch_end_offset);
         let is_inside = (0..own.log_end_offset).contains(&shared_end);
         is_inside.then_some(Self::To(shared_end))

@@ -72,9 +72,10 @@ pub(super) struct Fetcher {
     partitions: BTreeMap<PartitionKey, Followed>,
     /// The partitions whose place in the next request has to be decided.
     unsettled: BTreeSet<PartitionKey>,
-    /// The acknowledged and the new log start offset, where that may not be durable yet.
+    /// The partitions whose log start offset has risen and may not be durable yet.
     new_starts: BTreeMap<PartitionKey, (i64, i64)>,
-    /// How often a partition of this node had gone offline when the fetcher last looked for such.
+    /// The value of `BackgroundWork::offline_count` when the fetcher last looked for offline
+    /// partitions.
     offline_count: u64,
     link: LeaderLink,
     /// The delays after requests that failed as a whole.
@@ -191,7 +192,8 @@ impl Fetcher {
             return self.read_response(outcome).await;
         }
         if self.dir.as_ref().is_some_and(|it| it.watch.is_stuck()) {
-            // A fetch would bring idle replicas back into the ISR.
+            // A fetch at the log end needs no disk, and the leader would take it as proof that the
+            // replica is in sync. So a stuck directory does not fetch at all.
             self.pause(RETRY_DELAY).await;
             return None;
         }
@@ -207,8 +209,11 @@ impl Fetcher {
         self.fetch(wait_max).await
     }
 
-    /// The next fetch acknowledges only the starts that are synced. It is sent even if a disk is full,
-    /// to learn of more deletions.
+    /// Syncs the new log start offsets of logs that sync every record.
+    ///
+    /// The leader acknowledges DeleteRecords once the fetches of its followers report the new
+    /// start. So if the sync fails, the next fetch reports the old one. It is still sent, even on a
+    /// full disk, because further deletions may free space.
     async fn sync_new_starts(&mut self) {
         let followed = self
             .new_starts
@@ -227,7 +232,8 @@ impl Fetcher {
         });
     }
 
-    /// The leader would take further fetches of an offline replica as proof that it is in sync.
+    /// Marks the partitions that have gone offline as unsettled, so that they leave the session.
+    /// The leader would take further fetches of such a replica as proof that it is in sync.
     fn find_offline_partitions(&mut self) {
         let count = self
             .manager
@@ -248,6 +254,9 @@ impl Fetcher {
     fn update_session(&mut self, now: Instant) -> Duration {
         let mut wait_max = Duration::MAX;
         let mut waiting = Vec::new();
+
+        // The closure returns whether the partition has to be looked at again before the next
+        // request.
         self.unsettled.retain(|key| {
             let found = self.partitions.get_mut(key);
             let Some(it) = found.filter(|it| !it.partition.is_offline()) else {
@@ -331,6 +340,7 @@ impl Fetcher {
     }
 
     fn reconnect_if_refused(&mut self, is_refusal: bool) {
+        // The connection counts as useless only if the leader serves none of the partitions on it.
         let is_served = |it: &Followed| matches!(it.state, FetchState::Fetching);
         if !is_refusal || self.partitions.values().any(is_served) {
             self.refused_since = None;
@@ -344,6 +354,7 @@ impl Fetcher {
     }
 
     async fn apply_assignment(&mut self) {
+        // The block ends the borrow of the channel, which is a read lock, before the awaits below.
         let changes = {
             let assignment = self.assignment.borrow_and_update();
             self.metadata_version = assignment.metadata_version;
@@ -365,7 +376,9 @@ impl Fetcher {
     }
 
     async fn add_partition(&mut self, key: PartitionKey, (partition, epoch): AssignedPartition) {
-        // The session may count a high watermark as sent that was ignored for its old epoch.
+        // A leader omits a partition from its responses until its offsets change. If this follower
+        // has ignored the last high watermark because it came in an old epoch, it has to be sent
+        // again.
         self.link.refresh(key, &mut self.unsettled);
         self.backoff = BACKOFF;
         let Some(position) = partition.follower_position(epoch) else {
@@ -416,7 +429,9 @@ impl Fetcher {
         None
     }
 
-    /// The quota expects one request of a fetcher at a time.
+    /// Whether the current request may be left to the leader while another one is sent. That is not
+    /// possible with throttled partitions, because the quota expects one request of a fetcher at a
+    /// time.
     fn may_set_aside(&self) -> bool {
         let mut unsettled = self
             .unsettled
@@ -430,6 +445,9 @@ impl Fetcher {
         match self.link.session.read_response(response) {
             Ok(results) => {
                 self.backoff = BACKOFF;
+
+                // The time counts as contact with the leader for all partitions of this fetcher.
+                // While a request is set aside, the response covers only the new ones.
                 if !self.link.has_set_aside() {
                     self.responses.set(clock::now());
                 }
@@ -561,7 +579,10 @@ impl Fetcher {
         while let Some((key, stored)) = writes.next().await {
             self.record_result(key, stored);
         }
-        // These need a thread of the directory, and writes that nobody polls could reserve them all.
+
+        // Truncations run only now that all writes have ended. They need one of the directory's
+        // limited threads. The futures in `writes` are not polled while this task awaits something
+        // else, so they could hold all permits for these threads, and never use them.
         for (key, truncation) in truncations {
             self.truncate(key, truncation).await;
         }
@@ -595,6 +616,9 @@ impl Fetcher {
             let stored = partition.store_fetched(position, records, inline_bytes_max);
             (partition.key(), stored.await)
         });
+
+        // Most appends are written on this thread and finish in their first poll. The others are
+        // polled again by the caller, which replaces the dummy waker of this poll.
         let finished = write.as_mut().now_or_never();
         self.worker_time.record_append(began, clock::now());
         let Some((key, stored)) = finished else {
@@ -658,7 +682,9 @@ impl Fetcher {
             .partition
             .run_blocking_write(move || manager.truncate(&partition, &position, &truncation));
         let truncated = truncated.await.unwrap_or_else(|fault| Err(fault.into()));
-        // The session counts the high watermark of a diverging response as sent.
+
+        // The follower has not applied the high watermark of the response that caused the
+        // truncation. The leader's session counts it as sent, and would not repeat it.
         self.link.refresh(key, &mut self.unsettled);
         self.record_result(key, truncated);
     }
@@ -677,6 +703,9 @@ impl Fetcher {
         let Some(it) = self.partitions.get_mut(&key) else {
             return;
         };
+
+        // The position is read from the log even after a failure, since a part of the batches may
+        // have been appended. Without a position, the leader epoch has ended.
         let Some(position) = it.partition.follower_position(it.position.leader_epoch) else {
             return self.remove_partition(key);
         };

@@ -31,6 +31,9 @@ impl Partition {
             last_epoch: reader.epoch_at(log_end_offset - 1),
             bytes_max: i32::MAX,
         };
+
+        // The role is checked after the offsets are read. Epochs only rise, so if this one still
+        // holds, the offsets include no records from a later leader.
         self.leadership()
             .is_following(leader_epoch)
             .then_some(position)
@@ -45,6 +48,9 @@ impl Partition {
         self.check_online()?;
         let is_following = self.leadership().is_following(position.leader_epoch);
         let has_role = is_following || self.held_epoch() == Some(position.leader_epoch);
+
+        // The response continues the log as it was at the time of the request. Another fetcher may
+        // have appended or truncated since, while the partition was being handed over.
         if has_role && log.log_end_offset() == position.log_end_offset {
             Ok(())
         } else {
@@ -72,7 +78,13 @@ impl Partition {
             let end = self.reader().log_end_offset();
             self.flush_if_required(end).await?;
         }
+
+        // A response without a diverging epoch shows that this log is a prefix of the leader's.
+        // Only then does the leader's high watermark apply to the local records.
         self.handle_event(|it, end| it.leader_committed(fetched.high_watermark, epoch, end));
+
+        // The log start offset must not pass the local high watermark, so a follower that is behind
+        // reaches the leader's start in several steps.
         let start = fetched.log_start_offset.min(self.high_watermark());
         // A follower that is behind may lack the records that replace the pruned ones.
         if start > self.reader().log_start_offset()
@@ -150,6 +162,9 @@ impl Partition {
         if has_producers {
             self.schedule_producer_expiry();
         }
+
+        // Some batches were appended before the failure. The next fetch will acknowledge them, so
+        // they need the flush that a successful append would have required.
         if appended.is_err() && self.reader().log_end_offset() != position.log_end_offset {
             self.require_flush_of_hidden_records();
             // The batches before the failure may have closed a segment.

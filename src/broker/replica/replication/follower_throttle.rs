@@ -102,6 +102,10 @@ impl FollowerThrottle {
     ) {
         let this = (records.high_watermark, now);
         let [before, last] = self.committed.unwrap_or([this; 2]);
+
+        // If the high watermark stands still, the leader may be waiting for this follower. The
+        // earlier response is then kept, so that the follower is not throttled while it delays
+        // producers (see `keeps_pace`).
         let may_be_awaited = this.0 == last.0 && now - before.1 <= lag_max;
         self.committed = Some([if may_be_awaited { before } else { last }, this]);
         if self.admission != Admission::Granted {

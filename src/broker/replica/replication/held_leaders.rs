@@ -22,7 +22,8 @@ use barnabas_protocol::follower_fetch::FollowerPosition;
 
 const NOT_HELD: i32 = i32::MIN;
 
-/// The most markers at the end of a log that give way to the records in remote storage.
+/// The largest number of transaction markers at the end of a log that may be discarded in favor of
+/// records with the same offsets in remote storage.
 pub const MARKERS_MAX: i64 = 10_000;
 
 /// The epoch in which a leader serves no requests, and the reason.
@@ -53,13 +54,19 @@ impl Partition {
     /// queues it once it has its role.
     pub(crate) fn hold_if_incomplete(&self, next: &topics::Partition, has_crashed: bool) -> bool {
         let log = self.reader();
-        // A synced replica is elected cleanly after a crash, but so is a snapshot of its running disk.
+
+        // After a crash, a replica that syncs every record is elected cleanly. A replica that was
+        // started from an old snapshot of its disk looks the same, but may lack records.
         let may_be_snapshot =
             has_crashed && next.isr.len() == 1 && self.leader_and_isr().leader == NO_LEADER;
-        // The election of an only replica counts as unclean after each crash.
+
+        // A partition with one replica is left out, because its election counts as unclean after
+        // every crash.
         let is_unclean = (next.recovery == LeaderRecovery::Recovering || may_be_snapshot)
             && next.replicas.len() > 1;
-        // A segment is uploaded only after its transactions have ended.
+
+        // A segment is uploaded only after its transactions have ended. If one that began in the
+        // remote part is open here, this log has lost its marker.
         let lacks_marker = log
             .first_open_txn_offset()
             .is_some_and(|it| log.has_remote_part() && it < log.local_start().0);
@@ -128,6 +135,8 @@ impl Partition {
 
     pub fn release(&self, epoch: LeaderEpoch) {
         let order = Ordering::SeqCst;
+
+        // A later epoch may have been held meanwhile, and that hold must stay.
         let _ = self
             .hold
             .epoch

@@ -59,6 +59,10 @@ impl LeaderLink {
         R: Callable + Send + 'static,
     {
         let target = self.target.clone();
+
+        // The future owns the connection, and returns it with the response. If the request is
+        // abandoned, the connection closes with it, so a late response cannot be taken for that of
+        // the next request.
         let connection = self.connection.take();
         Box::pin(async move {
             let mut connection = match connection {

@@ -34,6 +34,10 @@ impl Partition {
         let expired_ms = clock::wall_ms().saturating_sub(reader.config().delete_retention_ms);
         let this = self.clone();
         let producers = tasks::spawn_blocking(move || this.with_log(|log| log.active_producers()));
+
+        // Compaction keeps a marker for at least `delete.retention.ms`, so only an older
+        // transaction can have lost it. A transaction whose marker precedes the first removed
+        // offset is safe too.
         producers.await.unwrap_or_default().iter().any(|it| {
             it.txn_start_offset.is_some_and(is_earlier)
                 && it.last_timestamp <= expired_ms

@@ -85,6 +85,8 @@ impl Fetchers {
         let fetchers = self.manager.options.current().config.num_replica_fetchers;
         let basis = Some((image.brokers.clone(), fetchers));
         let changed = self.manager.background.roles.take_all();
+
+        // `None` means that all partitions are assigned again.
         let changed = (self.basis == basis).then_some(&changed);
         self.basis = basis;
         let mut followed = self.followed_partitions(image, fetchers, changed);
@@ -147,8 +149,14 @@ impl Fetchers {
         for partition in partitions {
             let state = partition.leader_and_isr();
             let has_leader = state.leader != node && brokers.registration(state.leader).is_some();
+
+            // A broker in controlled shutdown stops fetching the partitions whose ISR it has left,
+            // so that it does not catch up and delay their commits again.
             if has_leader && (!is_stopping || state.isr.contains(&node)) {
                 let dir = partition.dir();
+
+                // Each log directory gets its own range of fetcher numbers, which appear in the
+                // client id.
                 let paths = self.manager.dirs.paths().iter();
                 let dirs_before: u32 = paths.take_while(|it| *it != dir.path()).map(|_| 1).sum();
                 let index = dirs_before

@@ -38,6 +38,9 @@ impl ReplicaManager {
         position: &FollowerPosition,
         truncation: &Truncation,
     ) -> Result<(), FollowerFault> {
+        // The locks are taken in this order: compaction, transition, move, log, future log. A
+        // running compaction needs the lock of the log to end, so it is awaited before the others
+        // are held.
         let _no_compaction = partition.compaction.interrupt();
         partition.set_committed_tail_aside(position, truncation)?;
         if partition.hanging_move_target().is_some() {
@@ -47,10 +50,14 @@ impl ReplicaManager {
         // The replica must not become the leader and append before the checkpoints are written.
         let _no_new_role = partition.transition.lock();
 
-        // No move can start now, so others need not wait to find that there is none.
+        // `transition` keeps a move from starting. So if there is none, its lock is released at
+        // once, and others need not wait for the truncation only to find that out.
         let move_lock = Some(partition.current_move.lock()).filter(|it| it.is_some());
         let current_move = move_lock.as_deref().cloned().flatten();
         let mut log = partition.log.lock();
+
+        // Each wait above can have been long, so the role and the log end are checked only now,
+        // under the lock of the log. Nothing has been removed up to here.
         partition.check_position(&log, position)?;
         log.check_descriptors_for_truncation()
             .map_err(|fault| partition.write_failed(fault))?;
@@ -60,10 +67,15 @@ impl ReplicaManager {
         let future_log = current_move.as_ref().map(|it| &it.future_log);
         let mut copy = future_log.map(|it| (&it.dir, it.log.lock()));
         let mut results = Vec::new();
+
+        // The copy is truncated first. After a crash in between, it is then a prefix of the log.
         if let Some((dir, copy)) = &mut copy {
             results.push((Arc::clone(dir), partition.truncate_log(copy, truncation)));
         }
         let truncated = partition.truncate_log(&mut log, truncation);
+
+        // The files may now differ from the state in memory, so the partition goes offline before
+        // the lock of the log is released.
         if truncated.is_err() {
             partition.mark_offline();
         }
@@ -74,6 +86,10 @@ impl ReplicaManager {
             failed_move.mark_ended();
         }
         drop(move_lock);
+
+        // Writing a checkpoint locks each log of the directory, so it follows the release of this
+        // one. `transition` is still held, so the replica cannot become the leader and append
+        // before the checkpoints are written.
         for (dir, truncated) in results {
             let stored =
                 truncated.and_then(|decreased| self.lower_checkpoints(partition, &dir, decreased));
@@ -146,6 +162,8 @@ impl Partition {
             // The copy may take minutes, and a wait for the log counts as a disk that hangs.
             drop(log);
             let dir = tail.set_aside().map_err(|fault| {
+                // The copy ran without the lock. If retention, a move or a change of the role has
+                // touched the files meanwhile, the error says nothing about the disk.
                 let log = self.log.lock();
                 let has_same_files = (log.log_start_offset(), self.dir().id()) == before
                     && self.check_position(&log, position).is_ok();
@@ -168,7 +186,8 @@ impl Partition {
         let deleted_files = match *truncation {
             Truncation::To(offset) => log.truncate_to(log.batch_start_at(offset)?, now_ms)?,
             Truncation::RestartAt(offset) => log.truncate_fully_and_start_at(offset, now_ms)?,
-            // No snapshot of producers survives at offset 0.
+            // The log starts again at offset 0, which removes all producer snapshots, and with them
+            // every trace of the open transaction.
             Truncation::AfterMissedMarker => log.truncate_fully_and_start_at(0, now_ms)?,
             Truncation::BehindRemotePart(ref history) => log.continue_history(history, now_ms)?,
         };
@@ -186,6 +205,8 @@ impl Partition {
         let offsets = self.offsets();
         let from = before.log_end_offset;
         let to = offsets.log_end_offset;
+
+        // A flush can never reach an offset beyond the new log end.
         let required_flush = &self.durability.required_end_offset;
         required_flush.fetch_min(to, Ordering::AcqRel);
         let local_start = self.reader().local_start().0;

@@ -4,13 +4,16 @@ use std::time::{Duration, Instant};
 
 use crate::partition::INLINE_BYTES;
 
-/// Such a response has no two large appends that the blocking pool could run side by side.
+/// A response of at most this size is appended on the worker, even if one append exceeds
+/// [`INLINE_BYTES`]. It cannot have two large appends that the blocking pool would run side by
+/// side.
 const SMALL_RESPONSE_BYTES: usize = 2 * INLINE_BYTES;
-/// Other tasks get the thread after appends of this length.
+/// The fetcher yields to the other tasks of its worker after appending for this long.
 const TURN: Duration = Duration::from_millis(1);
 /// A copy to the page cache takes a fraction of this, so such an append has waited for its disk.
 const SLOW_APPEND: Duration = Duration::from_millis(10);
-/// The blocking pool then takes the appends for so many times as long, up to `PAUSE_MAX`.
+/// After a slow append, all appends go to the blocking pool for this many times its duration, but
+/// at most for [`PAUSE_MAX`].
 const PAUSE_FACTOR: u32 = 20;
 const PAUSE_MAX: Duration = Duration::from_secs(5);
 
