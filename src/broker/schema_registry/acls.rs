@@ -15,7 +15,8 @@ pub struct Acls<'a> {
     pub authorizer: Option<&'a Authorizer>,
     pub image: &'a MetadataImage,
     pub caller: &'a Caller,
-    /// A denial means nothing on a state that lacks schemas.
+    /// Whether denials are logged. Without the leader they are not: the state may then lack the
+    /// schemas that would allow the request.
     pub logs_denials: bool,
 }
 

@@ -21,10 +21,12 @@ use barnabas_security::session::Caller;
 
 const LOGGER: &str = "barnabas::registry::fallback";
 
-/// The excerpts may take this fraction of the node's memory, and the replica that is loaded this one.
+/// The excerpts may use the node's memory divided by this number.
 const EXCERPTS_DIVISOR: usize = 64;
+/// A replica is loaded only if it is no larger than the node's memory divided by this number.
 const REPLICA_DIVISOR: usize = 16;
-/// A leader that is only slow now and then must not cause a load each time.
+/// How long an unused state is kept. A leader that is slow now and then must not cause a load each
+/// time.
 const RETENTION: Duration = Duration::from_secs(60);
 
 pub(crate) struct Fallback {
@@ -47,7 +49,8 @@ impl Registry {
         self.excerpts.lock().keep(excerpt, bytes_max);
     }
 
-    /// Gives the leader a moment, since only it knows the latest deletions for sure.
+    /// Serves a request for a single schema from the local records. It first waits briefly for the
+    /// leader's response, because only the leader is certain to have the latest deletions.
     pub(crate) async fn serve_without_leader(
         self: &Arc<Self>,
         caller: &Caller,
@@ -83,7 +86,8 @@ impl Registry {
         served.await.ok()?
     }
 
-    /// Blocks.
+    /// Returns the state of the local records, and builds it again if they have changed. Blocks on
+    /// disk I/O.
     fn refresh<'a>(&self, fallback: &'a mut Option<Fallback>, topic: TopicId) -> &'a State {
         let bytes_max = (self.links.memory_bytes / REPLICA_DIVISOR) as u64;
         let replica = self.links.replicas.partition(topic, 0);

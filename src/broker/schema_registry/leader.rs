@@ -19,7 +19,7 @@ use barnabas_quorum::rebuilds_before;
 use barnabas_security::audit::{self, Change};
 use barnabas_security::session::{Caller, ListenerKind, Session};
 
-/// What a batch adds to its record, and a soft deletion to that.
+/// The bytes that a batch adds to its record, with room for the flag of a later soft deletion.
 const RECORD_OVERHEAD: usize = 128;
 const IDS_OF_A_REBUILD: i64 = 1_000_000;
 
@@ -68,7 +68,10 @@ impl Registry {
         if topic.is_none() && sender.is_some() {
             return Err(Setback::NotExecuted(Error::no_leader()));
         }
-        // Most registrations find their schema, and so need not wait for their turn.
+
+        // Writes run one at a time, but most registrations find an existing schema and write
+        // nothing. So the request runs first without waiting for its turn. If it has records to
+        // write, it takes the turn, and runs again if another write has come in between.
         let (mut snapshot, mut result) = self.run(topic, caller, request).await?;
         let mut _turn = None;
         if result.as_ref().is_ok_and(|it| !it.records.is_empty()) {
@@ -93,7 +96,9 @@ impl Registry {
             }
             (Ok(done), None) if !done.records.is_empty() => return Err(self.create_topic().await),
             (result, _) => {
-                // A refusal may be due to schemas that this broker does not know yet.
+                // A new leader may have taken over without this broker's knowledge, and have the
+                // schema that is missing here. So a refusal is returned only after the other
+                // brokers have confirmed the leader.
                 if topic.is_none() || result.is_err() {
                     self.confirm_view(&image).await?;
                 }
@@ -155,8 +160,9 @@ impl Registry {
         Ok(snapshot)
     }
 
-    /// A restore rebuilds the quorum, and may have undone registrations. Tiered records and running
-    /// producers still name their ids.
+    /// The highest id that may have been given out and then lost. A restore from a backup rebuilds
+    /// the quorum, and may undo registrations whose ids tiered records and running producers still
+    /// use. So each rebuild skips a block of ids.
     fn lost_ids_max(&self) -> i32 {
         let rebuilds = rebuilds_before(self.links.metadata.borrow().end_offset);
         i32::try_from(rebuilds * IDS_OF_A_REBUILD).unwrap_or(0)
@@ -251,7 +257,9 @@ impl Registry {
         Ok(Ok(done))
     }
 
-    /// Retention would delete schemas, and other registries read only one partition.
+    /// Checks that the topic can store these records safely. It must be compacted and have no
+    /// retention, which would delete schemas, and it must have one partition, because other
+    /// registries read only one.
     fn check_topic(&self, topic: &Topic, records: &[Record]) -> Result<(), Error> {
         let Some(partition) = self.links.replicas.partition(topic.id, 0) else {
             return Ok(());

@@ -89,6 +89,10 @@ impl Snapshot {
             counts,
         } = &*self.store;
         let is_committed = |it: &(i64, Record)| it.0 <= self.end_offset;
+
+        // Records are taken from the queue only while the state is locked for writing, so they are
+        // applied in order. If another thread has just taken the last of them, the read lock below
+        // waits until it is applied.
         if unapplied.lock().front().is_some_and(is_committed) {
             let mut state = state.write();
             let next = || unapplied.lock().pop_front_if(|it| is_committed(it));
@@ -164,6 +168,10 @@ impl Machine for RegistryMachine {
         let mut outcome = Outcome::default();
         let is_current =
             |it: &Snapshot| Arc::ptr_eq(&it.store, &self.store) && it.end_offset == self.end_offset;
+
+        // The records of a write were computed from a snapshot on another thread. They are appended
+        // only if the log still ends where that snapshot does. Otherwise two schemas could get one
+        // id.
         let response = match write {
             _ if now.end_offset != self.end_offset => Err(Outdated::Machine),
             Some((basis, _)) if !is_current(&basis) => Err(Outdated::Snapshot),

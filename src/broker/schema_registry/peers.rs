@@ -105,7 +105,8 @@ impl Registry {
         }
     }
 
-    /// Tells all brokers that may have kept the deleted schemas. One that hangs does not stop a deletion.
+    /// Sends a deletion to all brokers that may have kept the deleted schemas. The wait is limited,
+    /// so that a broker that hangs does not block deletions.
     pub(crate) async fn announce_deletion(&self, excerpt: Excerpt) {
         let image = self.image();
         let body = excerpt.encode();
@@ -119,7 +120,7 @@ impl Registry {
         let _ = clock::timeout(DELETION_WAIT, join_all(asked)).await;
     }
 
-    /// Fails unless `image` still tells who leads the topic, or that it does not exist.
+    /// Fails unless `image` is still right about the leader of the topic, or about its absence.
     ///
     /// Any broker that has acknowledged a schema knows the metadata that made it the leader, and so do
     /// its followers. This broker therefore catches up with all that could be one of them.

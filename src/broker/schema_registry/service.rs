@@ -37,7 +37,8 @@ const COMMIT_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long another broker is awaited if there is a way to do without it.
 pub(crate) const SHORT_WAIT: Duration = Duration::from_millis(250);
 const RETRY_DELAY_MAX: Duration = Duration::from_millis(200);
-/// The threads for requests without a body, and those for the others, which may take a second.
+/// The number of threads for requests without a body. Requests with a body can take a second, so
+/// they have as many threads of their own.
 const THREADS: usize = 2;
 
 /// The parts of a broker that its registry uses.

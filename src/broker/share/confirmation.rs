@@ -32,7 +32,8 @@ pub struct Confirmations {
 }
 
 impl Confirmations {
-    /// Requests a proof for as many of the partitions as are likely to have `max_records`.
+    /// Requests a proof for the first partitions, until these probably have `max_records` available
+    /// records between them. Each proof costs a write, so the others get none yet.
     pub fn request<'a>(
         partitions: impl Iterator<Item = &'a Arc<LoadedPartition>>,
         max_records: i64,

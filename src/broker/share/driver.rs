@@ -87,7 +87,8 @@ fn warn_of_missing_records(partition: &LoadedPartition, stored: &StoredState) {
 /// Returns the stored state. Fetches wait while the coordinator is away, because Java's consumer
 /// throws an exception for that error.
 async fn load(partition: &LoadedPartition) -> Result<StoredState, Failure> {
-    // Records that arrive during the load are not before `latest`.
+    // The high watermark is read before the load, so that a group which starts at `latest` also
+    // gets the records that arrive while the load waits for the coordinator.
     let latest = partition.replica.high_watermark();
     let mut backoff = RETRY_BACKOFF;
     loop {
@@ -193,7 +194,9 @@ async fn store_changes(partition: &LoadedPartition) -> bool {
             },
             Job::End => return false,
         }
-        // A coordinator on this node responds without waiting.
+
+        // A coordinator on this node can respond without any wait. This loop would then never yield
+        // to the other tasks of its thread.
         tokio::task::coop::consume_budget().await;
     }
 }

@@ -137,6 +137,10 @@ impl ShareFetch<'_> {
         if is_over || (available_bytes < self.min_bytes && !is_late) {
             return attempt;
         }
+
+        // Records are delivered only with a proof that this broker is still the leader (see
+        // `confirmation`). Proofs are requested for several partitions at once, and `requested` is
+        // the number of ready partitions that this has covered. A partition without one is skipped.
         let since = earliest_proof(self.arrival);
         let mut requested = 0;
         let mut wait_end = None;
@@ -217,6 +221,9 @@ impl ShareFetch<'_> {
                 self.demand.max_records = 0;
                 break;
             }
+
+            // The leader may have changed during the read, and the batches may then be those of a
+            // truncated log.
             partition.check_leader()?;
             let acquire = |it: &mut SharePartition| {
                 it.acquire(&self.demand, offset, &list.batches, clock::now())

@@ -52,6 +52,7 @@ pub struct LoadedPartition {
     pub replica: Arc<Partition>,
     /// The epoch of the load, which all requests to the share coordinator have.
     pub(super) leader_epoch: LeaderEpoch,
+    /// The last epoch up to which this broker is known to have led without interruption.
     led_until: AtomicI32,
     pub(super) services: Arc<Services>,
     topic_counts: Arc<OperationCounts>,
@@ -201,6 +202,10 @@ impl LoadedPartition {
             }
             Ok(tally)
         });
+
+        // The write is polled once, after the lock is released. If the coordinator is on this node
+        // and responds at once, no other task is woken. Otherwise the driver awaits it, so that it
+        // is finished even if this request is cancelled.
         if let Some(mut write) = write {
             match (&mut write.outcome).now_or_never() {
                 Some(outcome) => self.finish_write(write.start_offset, outcome),
@@ -273,6 +278,8 @@ impl LoadedPartition {
         let role = self.replica.check_leader(-1).map_err(Failure::Partition)?;
         let epoch = role.leader_epoch.0;
         let led = self.led_until.load(Ordering::Acquire);
+
+        // If an epoch was skipped, another broker may have led in it and changed the stored state.
         match epoch.saturating_sub(led) {
             ..=0 => {}
             1 => _ = self.led_until.fetch_max(epoch, Ordering::AcqRel),
@@ -303,6 +310,9 @@ impl LoadedPartition {
             serving.needs_proof = true;
             return None;
         }
+
+        // The running write is a proof only if it began after the request had arrived. A check is a
+        // read, and never counts.
         let waiting = match serving.busy_since {
             Some(began) if began >= arrival && serving.check.is_none() => &mut serving.writing,
             Some(_) | None => &mut serving.queued,
@@ -340,9 +350,10 @@ impl LoadedPartition {
         }
     }
 
-    /// Has the stored state compared with this one before the next write. The coordinator does not
-    /// report that a group was deleted or has got other offsets. Returns a channel that closes
-    /// after the check, unless the state is being loaded anyway.
+    /// Schedules a comparison of the stored state with this one before the next write. That is
+    /// needed because the coordinator does not report that a group was deleted or has got other
+    /// offsets. Returns a channel that closes after the check, unless the state is being loaded
+    /// anyway.
     pub fn request_check(&self) -> Option<watch::Receiver<()>> {
         let requested = self.with_serving(|it| it.next_check.get_or_insert_default().subscribe());
         requested.ok().flatten()
@@ -482,6 +493,8 @@ impl LoadedPartition {
             let began = serving.busy_since.take();
             match &outcome {
                 Ok(()) => {
+                    // The proof holds for the start of the write, since a new leader may have taken
+                    // over right after the coordinator accepted it.
                     serving.confirmed_at = began;
                     serving.state.commit_write(start_offset);
                     serving.backoff = RETRY_BACKOFF;

@@ -207,6 +207,8 @@ impl ShareManager {
 
     fn remove(&self, id: PartitionId, ended: &Arc<LoadedPartition>) {
         let mut table = self.table.lock();
+
+        // A fetch may already have loaded a new share partition with the same id, which must stay.
         if let Some(group) = table.groups.get_mut(&ended.key.group)
             && group
                 .partitions
@@ -278,6 +280,9 @@ impl ShareManager {
             topics: table.topics.values().cloned().collect(),
             partitions: Vec::new(),
         };
+
+        // Every share request needs the table, so it is not kept locked while each partition is
+        // locked in turn.
         drop(table);
         snapshot.partitions = partitions.iter().filter_map(|it| it.snapshot()).collect();
         snapshot

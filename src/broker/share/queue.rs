@@ -103,6 +103,8 @@ impl Wake for FetchQueue {
 
 impl Drop for Place {
     fn drop(&mut self) {
+        // This fetch may have been woken for records that it has not taken. Only the first fetch is
+        // woken, so it passes the wake-up on.
         let mut line = self.queue.line.lock();
         line.waiters.remove(&self.ticket);
         self.queue.wake_next(&line);

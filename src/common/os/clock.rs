@@ -158,6 +158,8 @@ impl Future for Timer {
     type Output = ();
 
     fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<()> {
+        // A tokio timer stays with the runtime that has created it, whose thread may be blocked or
+        // gone. So a task that has moved gets a new timer with the same deadline.
         if self.runtime != RuntimeId::current() {
             self.set(Self::at(self.sleep.deadline().into_std()));
         }

@@ -19,11 +19,14 @@ use super::sim;
 use super::{clock, tasks};
 
 const TICK: Duration = Duration::from_millis(250);
-/// A disk that is always busy is slow if its operations take this part of a tick on average.
+/// A disk that is busy during a whole tick is slow if it starts fewer operations than this for each
+/// one that runs at a time. They then take more than 25 ms on average.
 const OPERATIONS_PER_TICK_MIN: u64 = 10;
-/// A disk stays slow for twice the ticks that it was, up to this number.
+/// Each slow tick adds two to a counter, up to this number, and each other tick subtracts one. The
+/// disk counts as slow until the counter is 0.
 const SLOW_TICKS_MAX: u32 = 20;
-/// The threads that read from one directory, and those that write to it. A blocking pool has 512.
+/// The largest number of threads that read from one directory, and also of those that write to it.
+/// A blocking pool has 512, so a hanging disk leaves threads for the others.
 const THREADS_MAX: usize = 64;
 
 /// How well a disk responds. Each state has the effects of those before it, and any can follow any.
@@ -118,6 +121,10 @@ impl DiskWatch {
     fn begin_in(&self, period: bool) -> &Counts {
         let counts = &self.counts.own()[usize::from(period)];
         counts.begun.fetch_add(1, SeqCst);
+
+        // The operation is counted before the flag is read, and the monitor sets the flag before it
+        // reads the counts. So either the monitor sees this operation and stays awake, or it is
+        // woken here.
         if self.is_monitor_asleep.load(SeqCst) && self.is_monitor_asleep.swap(false, SeqCst) {
             self.wake_monitor.notify_one();
         }
@@ -193,8 +200,9 @@ impl DiskWatch {
         Err(JobError::Stuck)
     }
 
-    /// Runs a job on the blocking pool. After [`JobError::Stuck`] it has had no effect, so the caller
-    /// waits for a job that has begun.
+    /// Runs a job that changes files on the blocking pool. [`JobError::Stuck`] guarantees that the
+    /// job has had no effect. So once it has begun, the caller waits for its end, however long that
+    /// takes.
     pub async fn write<T: Send + 'static>(
         &self,
         job: impl FnOnce() -> T + Send + 'static,
@@ -257,6 +265,10 @@ impl DiskWatch {
         let mut slow_ticks = 0;
         loop {
             let before = self.totals();
+
+            // New operations now count in the other period. Any that is still running in the
+            // previous one after the sleep has taken at least a tick. The periods stay as they are
+            // while one is overdue, so that its ticks can be counted.
             if overdue_ticks == 0 {
                 self.period.fetch_not(Relaxed);
             }
@@ -303,7 +315,9 @@ impl DiskWatch {
 
     fn totals_of(&self, period: bool) -> Totals {
         let counts = || self.counts.all().map(|it| &it[usize::from(period)]);
-        // In this order, each counted end has its counted begin.
+
+        // The ends are read before the beginnings. An operation that is counted as ended has begun
+        // earlier, so the difference cannot be negative.
         let ended: u64 = counts().map(|it| it.ended.load(SeqCst)).sum();
         let begun = counts().map(|it| it.begun.load(SeqCst)).sum();
         Totals {

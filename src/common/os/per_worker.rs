@@ -124,6 +124,7 @@ unsafe impl lock_api::RawRwLock for PartedLock {
     }
 
     fn lock_exclusive(&self) {
+        // All writers lock the parts in the same order, so two of them cannot deadlock.
         self.used_parts().for_each(|part| part.lock_exclusive());
     }
 

@@ -38,7 +38,8 @@ impl RegisteredSocket {
         }
     }
 
-    /// The attempt of tokio's socket would stay with a runtime that a disk has blocked.
+    /// Connects to `address`. tokio's own socket is not used, because it stays with the runtime
+    /// that has created it, even if a disk blocks the thread of that runtime.
     pub(super) async fn connect(address: SocketAddr) -> io::Result<Self> {
         let socket = Socket::new(Domain::for_address(address), Type::STREAM, None)?;
         socket.set_nonblocking(true)?;
@@ -52,7 +53,9 @@ impl RegisteredSocket {
         connecting
             .send(|it| it.take_error()?.map_or(Ok(0), Err))
             .await?;
-        // The socket may be for another runtime, and only those of workers are distinguished.
+
+        // The caller may pass the socket to another runtime. All runtimes that are not workers have
+        // the same id, so `register` would not notice that. The next use registers it anew.
         *connecting.registration.lock() = None;
         Ok(connecting)
     }
@@ -81,6 +84,8 @@ impl RegisteredSocket {
         let result = self
             .register(&mut registration)?
             .try_io(Interest::READABLE, |_| {
+                // Returning `WouldBlock` makes tokio clear the readiness. The bytes are not lost,
+                // because their number is kept in `received`.
                 match *received.insert(self.socket.recv(space)?) {
                     bytes if 0 < bytes && bytes < space.len() => {
                         Err(io::ErrorKind::WouldBlock.into())

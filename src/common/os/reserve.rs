@@ -14,7 +14,8 @@ const PARTS: u64 = 16;
 const STEP_BYTES_MIN: u64 = 4 << 10;
 const STEP_BYTES_MAX: u64 = 256 << 10;
 
-/// Gives a reserve to one write in small steps, because producers take whatever the write leaves.
+/// Releases reserved space for one write. The steps start small and double, because producers would
+/// use up whatever that write leaves.
 pub struct Spending {
     step: u64,
 }

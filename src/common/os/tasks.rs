@@ -100,6 +100,10 @@ impl Tasks {
         if sim::is_active() {
             return drop(sim::process::spawn(self.tracker.track_future(task)));
         }
+
+        // A task that a worker's task starts belongs to the same worker, which keeps their wake-ups
+        // on one thread. Other threads give their tasks to the workers in turn if the group has
+        // workers, and otherwise keep them on their own runtime.
         let worker =
             Worker::owner_of_current_task().or_else(|| Some(self.workers.upgrade()?.next_worker()));
         match worker.filter(|_| runtime.is_none()) {
@@ -196,7 +200,9 @@ pub fn spawn_blocking<T: Send + 'static>(
     }
     // The threads of background tasks allocate little, too.
     memory::trim_thread();
-    // The runtime of this thread may have been replaced, and be about to end.
+
+    // On a worker, the job goes to the current runtime of the task's owner. The runtime of this
+    // very thread may have been replaced, and would cancel the job when it ends.
     let worker = Worker::owner_of_current_task().map(|it| it.runtime_for_job());
     let (runtime, queued) = worker.unzip();
     runtime.unwrap_or_else(Handle::current).spawn_blocking(|| {

@@ -52,6 +52,8 @@ impl TwoQueues {
             let permit = threads.clone().acquire_owned().await;
             let meter = meter.clone();
             let done = tasks::spawn_blocking(move || {
+                // The job owns the permit, so the limit also holds if the caller is cancelled while
+                // it runs.
                 let _permit = permit;
                 let began = clock::now();
                 let output = work(attempt);

@@ -1,8 +1,9 @@
 //! Lets a task hold back its wake-ups of other workers until it has done a piece of work.
 //!
 //! A request changes several partitions, and each change wakes several tasks. Without this module,
-//! each of these is a system call, and a Fetch on another thread responds after the first partition.
-//! Held wake-ups are no later than those of the same thread: they leave when the poll ends.
+//! each wake-up of another thread is a system call, and a Fetch there responds after the first
+//! partition. Held wake-ups are sent at the latest when the poll ends, which is also the earliest
+//! time at which a task of the same thread could run.
 
 use std::cell::{Cell, OnceCell};
 use std::future::poll_fn;
@@ -12,6 +13,7 @@ use std::task::{Poll, Wake, Waker};
 use futures_util::task::AtomicWaker;
 use parking_lot::Mutex;
 
+/// Whether this thread holds back wake-ups, and if so, whether it has any.
 #[derive(Clone, Copy, PartialEq)]
 enum Holding {
     No,
@@ -32,6 +34,7 @@ pub fn hold() {
     }
 }
 
+/// Sends the wake-ups that were held back, and stops holding.
 #[inline]
 pub fn release() {
     if HOLDING.replace(Holding::No) == Holding::Some {
@@ -58,6 +61,8 @@ impl WakeUps {
     pub(super) async fn serve(self: Arc<Self>) {
         OWN.with(|own| drop(own.set(self.clone())));
         poll_fn(|cx| {
+            // The waker is registered before the list is emptied, so an entry that arrives in
+            // between causes another poll.
             self.receiver.register(cx.waker());
             self.received.lock().drain(..).for_each(Waker::wake);
             Poll::Pending
@@ -80,6 +85,8 @@ impl WakeUps {
         for waker in &*held {
             waker.thread.received.lock().push(waker.task.clone());
         }
+
+        // All entries are delivered before any thread is woken, so that it finds them together.
         held.dedup_by(|a, b| Arc::ptr_eq(&a.thread, &b.thread));
         held.drain(..).for_each(|it| it.thread.receiver.wake());
     }

@@ -78,7 +78,9 @@ pub(super) fn subject(call: &Call<'_>, subject: &str) -> Result<Done> {
     ))
 }
 
-/// A soft-deleted schema is still read by its id, so it too keeps its references from going for good.
+/// Fails if another schema refers to this version, unless `goes_too` accepts its subject. A
+/// soft-deleted schema can still be read by its id, so it also prevents the permanent deletion of
+/// its references.
 pub(super) fn check_unreferenced(
     state: &State,
     (subject, number): (&str, i32),
@@ -95,12 +97,14 @@ pub(super) fn check_unreferenced(
     }
 }
 
-/// The record that must precede the removal of any version.
+/// The record with the highest id. It must precede the removal of any version, so that the id of
+/// that version is not given out again after compaction.
 pub(super) fn highest_id(state: &State) -> Record {
     Key::HighestId.with_value(&Json::object([("id", state.highest_id.into())]))
 }
 
-/// With its last version, all that is known of a subject goes.
+/// The records that delete versions permanently. With the last version of a subject, its config and
+/// its mode are deleted too.
 fn removal(state: &State, subject: &str, numbers: &[i32]) -> Vec<Record> {
     let name = || subject.to_owned();
     let mut keys: Vec<_> = numbers

@@ -32,7 +32,8 @@ impl Mode {
         MODES[self as usize].1
     }
 
-    /// An unknown mode of another registry allows no writes.
+    /// The mode that is set for a subject, or the global one for `None`. An unknown mode, which
+    /// another registry may have stored, counts as read-only.
     pub(super) fn own(state: &State, subject: Option<&str>) -> Option<Self> {
         let own = state
             .mode(subject)

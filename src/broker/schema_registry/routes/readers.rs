@@ -53,8 +53,11 @@ fn first_readable<'a>(
     None
 }
 
-/// The schema must have that record, or `orders-archive` would belong to the readers of `orders`. And the
-/// topic must exist, since `allow.everyone.if.no.acl.found` lets anyone read one that does not.
+/// Whether the subject is named `TOPIC-RECORD` after a topic that the caller may read.
+///
+/// The schema must define that record, or the subject `orders-archive` would belong to the readers
+/// of `orders`. And the topic must exist, since `allow.everyone.if.no.acl.found` lets anyone read
+/// one that does not.
 fn is_of_readable_topic(call: &Call<'_>, (subject, version): Named<'_>) -> bool {
     subject.rsplit_once('-').is_some_and(|(topic, record)| {
         !matches!(record, "key" | "value")

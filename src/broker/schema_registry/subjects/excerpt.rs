@@ -188,7 +188,7 @@ impl KeptExcerpts {
         Some(excerpt)
     }
 
-    /// In the order of the topic.
+    /// The excerpts of a topic, ordered by their offsets.
     pub(crate) fn of_topic(&self, topic: TopicId) -> Vec<Arc<Excerpt>> {
         let all = self.excerpts.values().filter(|it| it.topic == topic);
         all.cloned().collect()

@@ -269,7 +269,8 @@ impl State {
         }
     }
 
-    /// One for each spelling of the key, or compaction would bring an older value back.
+    /// The tombstones that delete a key. There is one for each way in which the key has been
+    /// written, because compaction compares bytes, and would otherwise keep an older value.
     pub(crate) fn tombstones(&self, key: &Key) -> impl Iterator<Item = Record> + use<> {
         let others = self.spellings.get(key).cloned().unwrap_or_default();
         others
@@ -281,12 +282,12 @@ impl State {
 
 // Lookups.
 impl State {
-    /// With the soft-deleted ones.
+    /// All versions of a subject, including the soft-deleted ones.
     pub(crate) fn versions(&self, subject: &str) -> &[Version] {
         self.subjects.get(subject).map_or(&[], Vec::as_slice)
     }
 
-    /// The latest is first.
+    /// The versions of a subject, beginning with the latest.
     pub(crate) fn newest_first(
         &self,
         subject: &str,

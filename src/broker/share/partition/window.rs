@@ -87,7 +87,8 @@ impl Entry {
         self.lock = None;
     }
 
-    /// Only their offsets matter of records that are finished for good.
+    /// Whether two neighbouring entries can become one. Records that are finished and stored always
+    /// can, because only their offsets still matter.
     fn can_join(&self, next: &Self) -> bool {
         let is_done = |entry: &Self| entry.is_finished() && entry.is_stored();
         (is_done(self) && is_done(next))

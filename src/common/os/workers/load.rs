@@ -10,12 +10,14 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 
-/// The least time between two reports of a worker. A burst of work spreads after two of them.
+/// The least time between two reports of a worker. The first report after a pause includes that
+/// pause, so it takes a second one to detect a burst.
 pub(super) const REPORT_INTERVAL: Duration = Duration::from_millis(10);
 /// The tasks return to one worker after a light load of this length.
 pub(super) const PERIOD: Duration = Duration::from_secs(1);
-/// Clients that wait for their responses slow down with a worker that is short of a core, so a limit
-/// that is much higher can stay out of reach although one thread holds them back.
+/// The share of one core above which the tasks are spread. It is low because clients that wait for
+/// their responses slow down when the worker gets only a part of a core. A much higher limit could
+/// then stay out of reach, although the single thread is what holds them back.
 const HEAVY_CPU_PERCENT: u32 = 30;
 
 /// The times of one thread, which only rise.
@@ -61,6 +63,9 @@ impl WorkerLoad {
         period.cpu += cpu;
         period.busy += after.busy.saturating_sub(before.busy);
         let length = after.now.saturating_sub(period.start);
+
+        // A burst spreads the tasks at once. It also starts a new period, so they stay spread for
+        // at least that long.
         if is_burst || length >= PERIOD {
             let is_heavy = is_burst
                 || period.cpu > length * HEAVY_CPU_PERCENT / 100

@@ -1,11 +1,13 @@
 //! Worker threads with a single-threaded runtime each.
 //!
-//! In a multi-threaded runtime one thread waits for all sockets and hands work to the others through
-//! the kernel. A worker waits for its own sockets, and writes small batches itself.
+//! In a multi-threaded runtime, one thread waits for all sockets and hands work to the others
+//! through the kernel. A worker waits for its own sockets, and writes small batches itself.
 //!
 //! Such a write can hang. The worker then gets a new thread and runtime, which take over all other
 //! tasks. Sockets and timers register there when they are polled next. The former thread hands over
 //! the last task when the write returns, and ends.
+//!
+//! `docs/internals/scheduler.md` has the rules, and the reasons why no task or wake-up is lost.
 
 mod load;
 mod task;
@@ -38,7 +40,8 @@ use barnabas_base::logging::debug;
 
 const LOGGER: &str = "barnabas::os::workers";
 
-/// The most workers of a node that shares its process with others, and is started again at each reset.
+/// The largest number of workers for a node of `barnabas dev`, which shares its process with other
+/// nodes and is started again at each reset.
 const SHARED_PROCESS_WORKERS_MAX: usize = 4;
 /// A thread that stays in one poll of a task for this long counts as blocked.
 const BLOCKED_AFTER: Duration = Duration::from_millis(200);
@@ -61,6 +64,7 @@ pub struct WorkerSlot {
     worker: usize,
 }
 
+/// One place in the pool. It outlasts its thread, which is replaced if it blocks.
 #[derive(Debug)]
 pub(super) struct Worker {
     name: &'static str,
@@ -80,6 +84,8 @@ struct WorkerState {
     busy_time_of_former_threads: Duration,
 }
 
+/// A thread of a worker, with its runtime. It has cache lines of its own, because each poll writes
+/// to it.
 #[derive(Debug)]
 #[repr(align(128))]
 struct WorkerThread {
@@ -89,7 +95,8 @@ struct WorkerThread {
     runtime: Handle,
     /// Counts the starts and the ends of polls, and so is odd during one.
     polls: AtomicU64,
-    /// The blocking jobs that have not begun, which the end of the runtime would cancel.
+    /// The jobs for this runtime's blocking pool that have not begun. Dropping the runtime would
+    /// cancel them, so a replaced thread waits until there are none.
     queued_jobs: TaskTracker,
     stop: StopSignal,
     wake_ups: Arc<WakeUps>,
@@ -150,7 +157,8 @@ impl WorkerPool {
         self.workers[turn % self.workers.len()].clone()
     }
 
-    /// Notes which poll each thread is in, so that the next check can replace it without another wait.
+    /// Records which poll each thread is in. If a disk turns out to be slow at the next check, a
+    /// thread that is still in the same poll can be replaced at once.
     pub fn note_polls(&self) {
         for worker in &self.workers {
             worker.state.lock().time_in_poll();
@@ -211,8 +219,11 @@ impl Worker {
         CURRENT.with_borrow(Weak::upgrade)
     }
 
-    /// The runtime for a blocking job. If it is replaced, it lasts until the token is dropped.
+    /// Returns the runtime for a blocking job. Even if its thread is replaced, the runtime lasts
+    /// until the token is dropped.
     pub(super) fn runtime_for_job(&self) -> (Handle, TaskTrackerToken) {
+        // The token is taken under the lock that a replacement also takes. So a replaced thread
+        // that has no tokens left can never get another one.
         let thread = &self.state.lock().thread;
         (thread.runtime.clone(), thread.queued_jobs.token())
     }
@@ -234,12 +245,14 @@ impl Worker {
         self.sibling(place).run(future, self.index, 0);
     }
 
-    /// The same for a task whose load is not known yet, which this worker runs itself at first.
+    /// Starts a new connection, whose load is not known yet. This worker runs it for the first
+    /// [`PERIOD`], even if the first worker runs all other tasks.
     pub(super) fn spawn_here(self: &Arc<Self>, future: BoxFuture<'static, ()>) {
         let stays_until = clock::stopwatch_nanos() + PERIOD.as_secs() * 1_000_000_000;
         self.run(future, self.index, stays_until);
     }
 
+    /// Lets this worker run a future that belongs to the worker with the index `owner`.
     fn run(self: &Arc<Self>, future: BoxFuture<'static, ()>, owner: usize, stays_until: u64) {
         let state = TaskState {
             future: Some(future),
@@ -251,6 +264,9 @@ impl Worker {
             stays_until,
             state: state.into(),
         });
+
+        // The task is in the list before a runtime gets it, so a replacement of the thread cannot
+        // miss it. The list has weak references: the runtime that polls a task keeps it alive.
         self.state
             .lock()
             .tasks
@@ -275,6 +291,10 @@ impl Worker {
             CURRENT.set(Arc::downgrade(&worker));
             runtime.spawn(thread.wake_ups.clone().serve());
             runtime.block_on(node_threads::run_until_crash(thread.stop.wait()));
+
+            // If this thread was replaced, the task that blocked it was skipped then, because it
+            // was being polled. It is handed over now, before the runtime is dropped together with
+            // its tasks.
             worker.move_all_to_current_thread();
             if worker.thread().id != thread.id {
                 thread.queued_jobs.close();
@@ -291,6 +311,9 @@ impl Worker {
         }
         let runtime = Unstarted::new()?;
         let thread = WorkerThread::new(self.index, runtime.handle(), &state.thread.load);
+
+        // The state changes only after the new thread has started. If that fails, the old one
+        // remains the worker's thread, and the next check tries again.
         self.start_thread(thread.clone(), runtime)?;
         state.busy_time_of_former_threads = state.busy_time();
         state.seen_poll = None;
@@ -300,6 +323,10 @@ impl Worker {
             worker = self.index,
             "a new thread takes over the tasks of a blocked one"
         );
+
+        // Each task that moves is polled once on the new runtime. That makes up for any wake-up
+        // that went to the former one, and registers its sockets and timers again. The blocked task
+        // may also have held back wake-ups of other workers, which are sent on its behalf.
         self.move_all_to_current_thread();
         former.wake_ups.send_held();
         former.stop.set();
@@ -317,7 +344,8 @@ impl Worker {
         tasks.iter().for_each(|it| self.move_to_current_thread(it));
     }
 
-    /// Leaves a task that is being polled. A former thread moves its task when that poll has ended.
+    /// Makes the worker's current thread poll the task. A task that is being polled is skipped: if
+    /// its thread has been replaced, that thread moves it after the poll.
     fn move_to_current_thread(&self, task: &Arc<Task>) {
         // The thread may be replaced before it gets the task, so the check is repeated.
         loop {
@@ -328,6 +356,9 @@ impl Worker {
             let thread = self.thread();
             let id = thread.id;
             let runtime = thread.runtime.clone();
+
+            // The former runtime still has an entry for the task. `poll_on` compares this id under
+            // the same lock, so that entry ends without touching the future.
             let has_moved = std::mem::replace(&mut state.runtime, id) != id;
             drop(state);
             if has_moved {
@@ -346,7 +377,8 @@ impl Worker {
     }
 }
 
-/// The runtime for a new thread. If that does not start, a task drops it and must not wait for its end.
+/// The runtime for a new thread. If the thread cannot be started, the runtime is dropped inside an
+/// async task, where tokio does not allow the usual wait for its shutdown.
 struct Unstarted(Option<Runtime>);
 
 impl Unstarted {
@@ -377,6 +409,9 @@ impl Drop for Unstarted {
 impl WorkerState {
     /// The time since a call first saw the thread in its current poll.
     fn time_in_poll(&mut self) -> Duration {
+        // A poll reads no clock for this. The counter is odd during a poll, so the same odd value
+        // at two checks means that one poll has lasted from the first to the second. A relaxed load
+        // is enough, because replacing a thread that is not blocked does no harm.
         let poll = self.thread.polls.load(Ordering::Relaxed);
         let now = clock::now();
         self.seen_poll.take_if(|(seen, _)| *seen != poll);

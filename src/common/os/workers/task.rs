@@ -35,13 +35,14 @@ pub(super) struct Task {
     pub(super) owner: usize,
     /// Until this time of the monotonic clock, in nanoseconds, that worker runs it under any load.
     pub(super) stays_until: u64,
-    /// Is not locked during a poll, which may block.
+    /// The lock is not held during a poll, which may block. The future is taken out instead.
     pub(super) state: Mutex<TaskState>,
 }
 
 pub(super) struct TaskState {
     /// `None` during a poll, after the end, and after a panic.
     pub(super) future: Option<BoxFuture<'static, ()>>,
+    /// The only runtime that may poll the future.
     pub(super) runtime: RuntimeId,
 }
 
@@ -60,6 +61,8 @@ impl WorkerThread {
             cpu: clock::thread_cpu_time(),
             busy: self.busy_time(),
         };
+
+        // The first call on a thread only stores the times from which the next one measures.
         if let Some(before) = REPORTED.replace(Some(times)) {
             self.load.report(before, times);
         }
@@ -71,7 +74,8 @@ impl Task {
         std::ptr::from_ref(self).addr()
     }
 
-    /// Is also ready once the task belongs to another thread.
+    /// Polls the future on `thread`. Also returns `Ready` if the task has moved to another thread,
+    /// which ends its entry in this thread's runtime.
     pub(super) fn poll_on(&self, thread: &WorkerThread, cx: &mut Context<'_>) -> Poll<()> {
         let mut state = self.state.lock();
         let is_here = state.runtime == thread.id;
@@ -83,6 +87,9 @@ impl Task {
         if now >= NEXT_REPORT.get() {
             thread.report_load(now);
         }
+
+        // The report above comes first, because it may change where the task belongs. A task moves
+        // before it is polled, and its new runtime polls it at once, so this wake-up is not lost.
         let place = thread.place_of(self.owner);
         if place != thread.worker
             && now >= self.stays_until
@@ -92,10 +99,16 @@ impl Task {
             return Poll::Ready(());
         }
         CURRENT_OWNER.set(self.owner);
+
+        // Only this thread writes the counter, so it needs no atomic increment. `| 1` keeps it odd
+        // during a poll even if a panic has skipped the store at the end of the previous one.
         let poll = thread.polls.load(Ordering::Relaxed) | 1;
         thread.polls.store(poll, Ordering::Relaxed);
         let result = future.as_mut().poll(cx);
         wake_ups::release();
+
+        // The future is dropped before the counter changes, so a destructor that blocks counts as a
+        // part of the poll.
         match result {
             Poll::Pending => self.state.lock().future = Some(future),
             Poll::Ready(()) => drop(future),
