@@ -151,8 +151,8 @@ impl LogReader {
         })
     }
 
-    /// Reads and checks the closed segment at `base_offset`; `None` if the log lacks it. The segment
-    /// must end at or below the last stable offset. Blocks on disk I/O.
+    /// Reads and checks the closed segment at `base_offset`; `None` if the log lacks it. The
+    /// segment must end at or below the last stable offset. Blocks on disk I/O.
     pub fn closed_segment(
         &self,
         base_offset: i64,

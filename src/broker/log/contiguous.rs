@@ -3,19 +3,21 @@
 //! A power loss can take the end of a closed segment and spare the next one. If it cuts between two
 //! batches, the files look like those of a compacted log. Checkpoints do not always distinguish the
 //! two: they can be old or lost, and a follower of Apache Kafka that copies a compacted log leaves
-//! gaps between its segments without any entry in them. Nor do the options of a topic, which can change.
+//! gaps between its segments without any entry in them. Nor do the options of a topic, which can
+//! change.
 //!
 //! So the log records where it has left no gap, in the name of an empty file:
 //! `.contiguous-FIRST-LAST`. Each segment with a base offset above `FIRST` and up to `LAST` began
 //! exactly where the last batch before it ended, and no compaction has changed that since.
 //!
-//! - A roll extends the range before it creates the segment. A journaling file system keeps the order
-//!   of the names in a directory, so the range covers each segment that survives a power loss.
-//! - A compaction, and a roll that skips offsets, raise `FIRST` durably before they leave a gap. Both
-//!   sync all records first, so that no power loss can cut a segment that leaves the range.
-//! - Apache Kafka and earlier releases ignore the file. A segment above `LAST` shows that one of them
-//!   has written the log since, and then the whole range is void. If one has only compacted it, the
-//!   next start raises `FIRST` to the checkpoint of the cleaner.
+//! - A roll extends the range before it creates the segment. A journaling file system keeps the
+//!   order of the names in a directory, so the range covers each segment that survives a power
+//!   loss.
+//! - A compaction, and a roll that skips offsets, raise `FIRST` durably before they leave a gap.
+//!   Both sync all records first, so that no power loss can cut a segment that leaves the range.
+//! - Apache Kafka and earlier releases ignore the file. A segment above `LAST` shows that one of
+//!   them has written the log since, and then the whole range is void. If one has only compacted
+//!   it, the next start raises `FIRST` to the checkpoint of the cleaner.
 //!
 //! A missing file proves nothing, so it never costs a record.
 

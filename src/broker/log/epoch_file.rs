@@ -1,7 +1,7 @@
 //! When the leader epochs of a log are written to their checkpoint file.
 //!
-//! The file may lack the newest epochs, so that a change of leader costs no `fsync` for thousands of
-//! logs. A recovery, also Kafka's (LogSegment.recover), adds each epoch that is greater than the
+//! The file may lack the newest epochs, so that a change of leader costs no `fsync` for thousands
+//! of logs. A recovery, also Kafka's (LogSegment.recover), adds each epoch that is greater than the
 //! last one in the file, with the offset of its first batch. That restores the same epochs, because
 //! the file is completed before a recovery could miss such a batch:
 //!
@@ -94,7 +94,8 @@ impl Log {
     /// thread that may wait for a sync, and at that time it is not known whether the batch will
     /// close the segment.
     pub(super) fn is_epoch_file_due(&mut self, now_ms: impl FnOnce() -> i64) -> bool {
-        // A flush that a response waits for must not fail for lack of space after the batch is written.
+        // A flush that a response waits for must not fail for lack of space after the batch is
+        // written.
         let is_flush_near =
             self.epochs.latest() > self.epoch_file.latest && self.flushes_for_responses();
         self.epoch_file.is_outdated

@@ -1,4 +1,5 @@
-//! Batches from remote storage in the files of a segment, so that they are read like those of a log.
+//! Batches from remote storage in the files of a segment, so that they are read like those of a
+//! log.
 
 use std::ops::Range;
 use std::path::{Path, PathBuf};
@@ -47,7 +48,8 @@ impl ExcerptDir {
     ) -> Result<Excerpt, Fault> {
         let config = Arc::new(LogConfig::default());
         let suffix = format!(".{name}");
-        // The indexes are created at their largest size, which should not be that of a whole segment.
+        // The indexes are created at their largest size, which should not be that of a whole
+        // segment.
         let index_bytes = (batches.len() / INDEX_INTERVAL_BYTES + 4) * INDEX_ENTRY_BYTES_MAX;
         let segment =
             Segment::open_with_suffix(&self.files, &self.path, base_offset, index_bytes, &suffix)?;

@@ -1,6 +1,6 @@
 //! A cache that limits the number of open files, so that logs leave descriptors for connections. A
-//! limited number of files stay open while they are written to. Other files are opened when they are
-//! used, and kept open in a limited number of slots.
+//! limited number of files stay open while they are written to. Other files are opened when they
+//! are used, and kept open in a limited number of slots.
 //!
 //! The disk frees the space of a deleted file only when the file is closed everywhere. So a slot
 //! belongs to the [`LazyFile`] that fills it: a file is open only until its `LazyFile` is dropped
@@ -207,7 +207,8 @@ impl Slots {
         (slot, before)
     }
 
-    /// Counts a file with a reserved descriptor. Returns the oldest such file if there are too many.
+    /// Counts a file with a reserved descriptor. Returns the oldest such file if there are too
+    /// many.
     fn add_reserved(&mut self, file: &CachedFile, count_max: usize) -> Option<Arc<File>> {
         self.reserved.push_back(file.clone());
         if self.reserved.len() <= count_max {

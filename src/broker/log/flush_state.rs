@@ -47,7 +47,8 @@ pub(super) struct FlushState {
     closed_segments: Vec<(u64, Arc<Segment>)>,
     /// Producer snapshots written since the last flush, each with `change_count` at that time.
     snapshots: Vec<(u64, PathBuf)>,
-    /// The value of `change_count` at the last deletion of an unsynced segment, until it is durable.
+    /// The value of `change_count` at the last deletion of an unsynced segment, until it is
+    /// durable.
     unsynced_deletion: Option<u64>,
     /// The offset below which a roll has synced all records.
     pub(super) synced_by_roll: i64,
@@ -86,8 +87,8 @@ impl Flush {
     /// Blocks until all records written before the flush started are durable, including file names.
     /// An error is final: the records may be lost, and a second `fsync` would not report it.
     ///
-    /// Segments are synced from the oldest to the active one. In any other order, a power loss during
-    /// the flush would keep newer records and lose older ones.
+    /// Segments are synced from the oldest to the active one. In any other order, a power loss
+    /// during the flush would keep newer records and lose older ones.
     pub fn sync(&self) -> Result<(), Fault> {
         let disk = self.cache.disk();
         for segment in &self.closed_segments {

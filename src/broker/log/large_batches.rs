@@ -7,7 +7,8 @@ use barnabas_protocol::records::record::BadRecord;
 
 const USUAL_BYTES_MAX: u64 = 2 << 20;
 
-/// Calls `read` with a low limit for the decompressed size, and again with `limit` if that was too low.
+/// Calls `read` with a low limit for the decompressed size, and again with `limit` if that was too
+/// low.
 pub(crate) fn read_in_turn<T>(
     limit: u64,
     mut read: impl FnMut(u64) -> Result<T, BadRecord>,

@@ -179,7 +179,8 @@ mod tests {
         assert_eq!(epochs.entries(), [(1, 0), (2, 12)]);
     }
 
-    /// A leader that has written nothing becomes a follower, and copies more of the epoch before its own.
+    /// A leader that has written nothing becomes a follower, and copies more of the epoch before
+    /// its own.
     #[test]
     fn an_epoch_that_goes_on_keeps_its_start() {
         let mut epochs = epochs();

@@ -1,8 +1,9 @@
 //! The two starts of a log whose oldest segments are only in remote storage.
 //!
-//! An empty file, the *mark*, has both starts in its name: `START-LOCAL_START.tiered`. It is renamed
-//! before any segment is removed, so it needs no space on a full disk, and a recovery can remove
-//! the segments that a crash has brought back. Otherwise they would hide the gap behind them.
+//! An empty file, the *mark*, has both starts in its name: `START-LOCAL_START.tiered`. It is
+//! renamed before any segment is removed, so it needs no space on a full disk, and a recovery can
+//! remove the segments that a crash has brought back. Otherwise they would hide the gap behind
+//! them.
 
 use std::path::{Path, PathBuf};
 

@@ -11,9 +11,9 @@ use barnabas_protocol::records::batch::BatchHeader;
 type BorrowedBatch<'a> = ValidatedBatch<&'a [u8]>;
 
 impl Log {
-    /// Appends batches in their order. The results end with a fault that takes the log offline or hits
-    /// an idempotent producer, or with the first error if `stops_at_error`. The batches after it are
-    /// not appended.
+    /// Appends batches in their order. The results end with a fault that takes the log offline or
+    /// hits an idempotent producer, or with the first error if `stops_at_error`. The batches after
+    /// it are not appended.
     pub fn append_all(
         &mut self,
         batches: &[BorrowedBatch<'_>],

@@ -572,7 +572,8 @@ impl LogReader {
             .is_some_and(|from| segments[from..].iter().all(|it| it.txn_index.is_empty()))
     }
 
-    /// Whether the segment with `offset` was deleted, and with it the list of its aborted transactions.
+    /// Whether the segment with `offset` was deleted, and with it the list of its aborted
+    /// transactions.
     pub fn has_deleted_segment_of(&self, offset: i64) -> bool {
         floor_segment(&self.shared.segments(), offset).is_none()
     }

@@ -1,9 +1,10 @@
 //! How much the jumps of the clock (`os::clock_jumps`) have added to the age of records.
 //!
 //! Clients choose the timestamps, so these do not show whether a record was stored before a jump.
-//! Its leader epoch and offset do: a leader notes where its records after each jump begin. All nodes of
-//! the process share these notes, which therefore outlast a restart and apply to a new replica. The
-//! epoch keeps a replaced leader, whose last appends are truncated, from changing the age of others.
+//! Its leader epoch and offset do: a leader notes where its records after each jump begin. All
+//! nodes of the process share these notes, which therefore outlast a restart and apply to a new
+//! replica. The epoch keeps a replaced leader, whose last appends are truncated, from changing the
+//! age of others.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -13,8 +13,8 @@ use barnabas_protocol::records::record::Records;
 
 impl LogReader {
     /// The number of records within `offsets`, without markers and aborted records. The count ends
-    /// with the batch that reaches `enough`. The range must not contain an open transaction. May block
-    /// on the disk.
+    /// with the batch that reaches `enough`. The range must not contain an open transaction. May
+    /// block on the disk.
     pub fn count_records(&self, offsets: Range<i64>, enough: u64) -> Result<u64, Fault> {
         let offsets = offsets.start.max(self.log_start_offset())..offsets.end;
         if offsets.is_empty() {
@@ -73,7 +73,8 @@ impl LogReader {
     }
 }
 
-/// Whether a batch is a marker or was aborted. The transactions of a producer are ordered by offset.
+/// Whether a batch is a marker or was aborted. The transactions of a producer are ordered by
+/// offset.
 fn is_hidden(batch: &ScannedBatch, aborted: &FastMap<i64, Vec<AbortedTxn>>) -> bool {
     let Some(header) = batch.header else {
         return false;

@@ -1,6 +1,7 @@
 //! Kafka's error code and message for each reason to reject a batch.
 //!
-//! The validator writes the messages of invalid records, since they have the details of each record.
+//! The validator writes the messages of invalid records, since they have the details of each
+//! record.
 
 use super::rejection::{ProducerFault, RecordError, Rejection, RejectionReason};
 use barnabas_protocol::error::{ErrorCode, Refusal};
@@ -9,7 +10,8 @@ use barnabas_protocol::records::compress;
 use barnabas_protocol::records::record::BadRecord;
 use barnabas_protocol::refused_batches::TRY_AGAIN;
 
-/// The size of a batch in the oldest format without key and value (LegacyRecord.RECORD_OVERHEAD_V0).
+/// The size of a batch in the oldest format without key and value
+/// (LegacyRecord.RECORD_OVERHEAD_V0).
 const RECORD_OVERHEAD_MIN: i32 = 14;
 
 /// The answer to a producer whose batch is not appended.

@@ -85,8 +85,8 @@ impl Log {
                 .saturating_sub(self.active_state.jitter_ms))
     }
 
-    /// Closes the active segment if jumps of the clock have made it exceed `segment.ms`, and returns
-    /// whether they have. The timestamp of the next batch would not show these jumps.
+    /// Closes the active segment if jumps of the clock have made it exceed `segment.ms`, and
+    /// returns whether they have. The timestamp of the next batch would not show these jumps.
     pub fn roll_if_aged(&mut self, now_ms: i64) -> Result<bool, Fault> {
         match clock_jumps::total_ms() {
             0 => Ok(false),
@@ -251,8 +251,8 @@ impl Log {
         Ok(())
     }
 
-    /// Closes the files of the active segment, and frees most positions of batches, if nothing was appended
-    /// since the last call.
+    /// Closes the files of the active segment, and frees most positions of batches, if nothing was
+    /// appended since the last call.
     pub fn close_idle_files(&mut self) {
         if !std::mem::take(&mut self.active_state.had_appends) {
             self.active_segment().release_files();

@@ -59,8 +59,8 @@ fn unsynced_log(dir: &TempDir) -> Log {
     log
 }
 
-/// Stops the recording. Returns which segments have records if all that is not synced gets lost, for
-/// a power loss after each operation.
+/// Stops the recording. Returns which segments have records if all that is not synced gets lost,
+/// for a power loss after each operation.
 fn synced_segments(dir: &TempDir) -> Vec<Vec<bool>> {
     let operations = sim_disk::stop_recording();
     let after = TempDir::new();

@@ -1,4 +1,5 @@
-//! Finds and keeps the records that an unclean election or a rebuild of the quorum takes from a replica.
+//! Finds and keeps the records that an unclean election or a rebuild of the quorum takes from a
+//! replica.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -112,7 +113,8 @@ fn copy_from(segment: &Segment, offset: i64, dir: &Path) -> Result<(), Fault> {
     copy_to_file(segment, first.position, &path)
 }
 
-/// Fails if a copy of this size does not fit. Each attempt would otherwise fill the disk for all other logs.
+/// Fails if a copy of this size does not fit. Each attempt would otherwise fill the disk for all
+/// other logs.
 pub(super) fn check_space(dir: &Path, bytes: u64) -> Result<(), Fault> {
     if Disk.space(dir).with_path(dir)?.usable < bytes + COPY_BYTES as u64 {
         return Err(io::Error::from(io::ErrorKind::StorageFull)).with_path(dir);

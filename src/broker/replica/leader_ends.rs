@@ -1,13 +1,14 @@
 //! Proves after a crash that the log of a leader has lost nothing.
 //!
-//! A killed process loses no records, and a machine without power can, but their logs look alike. So each
-//! leader keeps its epoch and the end of its committed records in shared memory. That memory survives
-//! exactly the crashes that the kernel survives, and does not depend on the file system of the logs, which
-//! can lose writes without a reboot. If the recovered log reaches that end, and no other leader has
-//! followed, then the log is complete, and its election records no possible loss.
+//! A killed process loses no records, and a machine without power can, but their logs look alike.
+//! So each leader keeps its epoch and the end of its committed records in shared memory. That
+//! memory survives exactly the crashes that the kernel survives, and does not depend on the file
+//! system of the logs, which can lose writes without a reboot. If the recovered log reaches that
+//! end, and no other leader has followed, then the log is complete, and its election records no
+//! possible loss.
 //!
-//! The memory also stays after an orderly stop, because the next process may be killed before it leads.
-//! Without such memory nothing is proved, which is always safe.
+//! The memory also stays after an orderly stop, because the next process may be killed before it
+//! leads. Without such memory nothing is proved, which is always safe.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -25,7 +26,8 @@ use barnabas_protocol::messages::broker_heartbeat::LeaderlessPartition;
 
 const LOGGER: &str = "barnabas::replica::leader_ends";
 
-/// A slot fills a cache line, so that the leaders of different partitions do not slow each other down.
+/// A slot fills a cache line, so that the leaders of different partitions do not slow each other
+/// down.
 const SLOT_WORDS: usize = 8;
 /// The indexes of the words in a slot. The word `STATE` is 0 while the slot is unused or being
 /// changed, and [`LAYOUT`] otherwise. A release that changes the meaning of the words must change
@@ -53,8 +55,8 @@ pub(crate) struct LeaderEnds {
 /// reach to be complete, and the leader epochs for which that holds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct LeaderEnd {
-    /// The last epoch in which this node has led the partition, or else the next one if it has the only
-    /// replica. A node can be killed after its election, but before it has learned of that.
+    /// The last epoch in which this node has led the partition, or else the next one if it has the
+    /// only replica. A node can be killed after its election, but before it has learned of that.
     expected_epoch: LeaderEpoch,
     /// The last epoch that had a leader, if the log is known to have all its committed records.
     complete_epoch: Option<LeaderEpoch>,
@@ -76,8 +78,9 @@ pub(crate) struct Slot {
 }
 
 impl ReplicaManager {
-    /// Finds the logs that are complete, and keeps the ends of leaders from now on. It must follow the
-    /// loading of the logs, and precede the first election. `identity` is the same at each start.
+    /// Finds the logs that are complete, and keeps the ends of leaders from now on. It must follow
+    /// the loading of the logs, and precede the first election. `identity` is the same at each
+    /// start.
     pub fn prove_complete_logs(&self, identity: &str) {
         let ends = &self.background.leader_ends;
         let earlier = match SharedMemory::replace(identity) {
@@ -134,7 +137,8 @@ impl ReplicaManager {
         *ends.complete.lock() = complete;
     }
 
-    /// The partitions that still have no leader, and whose log here has all their committed records.
+    /// The partitions that still have no leader, and whose log here has all their committed
+    /// records.
     pub fn complete_logs(&self) -> Vec<LeaderlessPartition> {
         let mut complete = self.background.leader_ends.complete.lock();
         complete.retain(|log| {
@@ -215,7 +219,8 @@ impl Drop for Slot {
     }
 }
 
-/// A replica that has left this node and returned can have two slots, of which the later one counts.
+/// A replica that has left this node and returned can have two slots, of which the later one
+/// counts.
 fn decode(words: &[u64]) -> HashMap<PartitionKey, LeaderEnd> {
     let mut ends = HashMap::new();
     let (slots, _) = words.as_chunks();

@@ -1,4 +1,5 @@
-//! Describes the logs of partitions without a leader, so that the controller can elect the best one.
+//! Describes the logs of partitions without a leader, so that the controller can elect the best
+//! one.
 
 use std::sync::atomic::Ordering;
 

@@ -1,8 +1,9 @@
-//! Remembers that a leader has just closed the connection of a fetcher, as it does when it is killed.
+//! Remembers that a leader has just closed the connection of a fetcher, as it does when it is
+//! killed.
 //!
-//! Its clients notice that at the same time and ask for metadata, some milliseconds before the controller
-//! has elected new leaders. librdkafka would ask again only a second later, so Metadata waits for the
-//! election. This is a hint and no proof: it fences nobody.
+//! Its clients notice that at the same time and ask for metadata, some milliseconds before the
+//! controller has elected new leaders. librdkafka would ask again only a second later, so Metadata
+//! waits for the election. This is a hint and no proof: it fences nobody.
 
 use std::time::{Duration, Instant};
 

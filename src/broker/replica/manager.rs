@@ -237,8 +237,9 @@ impl ReplicaManager {
     }
 }
 
-/// Whether the partitions of a topic have no directory before their first record. Most partitions of
-/// internal topics stay empty, and so do most of those that `barnabas dev` creates at each reset.
+/// Whether the partitions of a topic have no directory before their first record. Most partitions
+/// of internal topics stay empty, and so do most of those that `barnabas dev` creates at each
+/// reset.
 pub(super) fn is_created_lazily(topic: &str) -> bool {
     Owner::by_name(topic).is_some() || node_threads::current().is_some()
 }

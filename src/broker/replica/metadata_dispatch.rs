@@ -167,7 +167,8 @@ impl ReplicaManager {
         if let Some(partition) = self.partition(topic.id, index) {
             // Requests are refused from now on, even if the job that deletes the files has to wait.
             partition.mark_removed(removal);
-            // The removal waits for both directories of a move, and must not hold up the healthy one.
+            // The removal waits for both directories of a move, and must not hold up the healthy
+            // one.
             if let Some(target) = partition.hanging_move_target()
                 && pending.dir_of(&partition.name).is_none()
             {

@@ -372,9 +372,9 @@ impl ReplicaManager {
     }
 
     /// Rewrites the checkpoint files that have offsets of removed partitions of these topics. The
-    /// files contain names and not topic ids: after a crash, a new topic with the same name must not
-    /// get the offsets of the deleted one. An offset of 0 means the same as none, and can stay until
-    /// the next round.
+    /// files contain names and not topic ids: after a crash, a new topic with the same name must
+    /// not get the offsets of the deleted one. An offset of 0 means the same as none, and can stay
+    /// until the next round.
     fn rewrite_checkpoints(&self, dir: &Arc<LogDir>, topics: &BTreeSet<Arc<str>>) {
         // The renames to `-delete` are made durable first. Otherwise a crash could bring back a log
         // whose offsets are no longer in the checkpoints.

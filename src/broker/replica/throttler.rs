@@ -45,8 +45,8 @@ impl Throttler {
         }
     }
 
-    /// Counts `bytes` and blocks the thread until the rate allows more, the rate changes, or the work
-    /// is cancelled. Bytes that were counted at another rate delay nothing.
+    /// Counts `bytes` and blocks the thread until the rate allows more, the rate changes, or the
+    /// work is cancelled. Bytes that were counted at another rate delay nothing.
     pub(super) fn throttle(
         &self,
         bytes: u64,

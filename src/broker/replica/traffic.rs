@@ -1,7 +1,8 @@
 //! What clients and followers have written to and read from the partitions of this node.
 //!
 //! Each partition has its own counters, and the sums for topics and for the node are computed on
-//! request. These sums never decrease: the counts of a partition that leaves the node remain in them.
+//! request. These sums never decrease: the counts of a partition that leaves the node remain in
+//! them.
 
 use std::ops::AddAssign;
 use std::sync::Arc;

@@ -1,8 +1,9 @@
-//! Serves single schemas while the leader is silent, from the committed records that this broker has: those
-//! of its replica, and the excerpts that the leader has sent.
+//! Serves single schemas while the leader is silent, from the committed records that this broker
+//! has: those of its replica, and the excerpts that the leader has sent.
 //!
-//! The request runs as on the leader, so the ACLs of the moment apply. Only a success counts, because
-//! the state may lack schemas. It is built when it is needed, and dropped when it no longer is.
+//! The request runs as on the leader, so the ACLs of the moment apply. Only a success counts,
+//! because the state may lack schemas. It is built when it is needed, and dropped when it no longer
+//! is.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};

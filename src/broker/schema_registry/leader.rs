@@ -1,4 +1,5 @@
-//! Executes a request on the leader of `_schemas`, or on any broker while that topic does not exist.
+//! Executes a request on the leader of `_schemas`, or on any broker while that topic does not
+//! exist.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;

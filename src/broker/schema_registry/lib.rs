@@ -1,4 +1,5 @@
-//! A schema registry with the REST API of Confluent's, stored in the topic `_schemas` in its format.
+//! A schema registry with the REST API of Confluent's, stored in the topic `_schemas` in its
+//! format.
 //!
 //! The leader of that topic executes all requests, and the other brokers forward theirs to it. Its
 //! leader epoch keeps a second writer out, and a response waits for the commit of its records.

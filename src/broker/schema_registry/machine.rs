@@ -1,5 +1,5 @@
-//! The state machine of `_schemas`. It only loads and appends records, since it runs on the threads that
-//! serve connections. Other threads apply the committed ones, and execute requests.
+//! The state machine of `_schemas`. It only loads and appends records, since it runs on the threads
+//! that serve connections. Other threads apply the committed ones, and execute requests.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, Weak};

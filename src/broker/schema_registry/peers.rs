@@ -1,5 +1,6 @@
-//! The messages between the registries of two brokers. They use the listener between brokers, since the
-//! metadata has no HTTP addresses. A message is a line of JSON, which the body of a request follows.
+//! The messages between the registries of two brokers. They use the listener between brokers, since
+//! the metadata has no HTTP addresses. A message is a line of JSON, which the body of a request
+//! follows.
 
 use std::pin::pin;
 use std::sync::Arc;
@@ -122,8 +123,8 @@ impl Registry {
 
     /// Fails unless `image` is still right about the leader of the topic, or about its absence.
     ///
-    /// Any broker that has acknowledged a schema knows the metadata that made it the leader, and so do
-    /// its followers. This broker therefore catches up with all that could be one of them.
+    /// Any broker that has acknowledged a schema knows the metadata that made it the leader, and so
+    /// do its followers. This broker therefore catches up with all that could be one of them.
     pub(crate) async fn confirm_view(&self, image: &MetadataImage) -> Result<(), Setback> {
         let partition = image.partition(SCHEMAS_TOPIC, 0);
         let brokers = image

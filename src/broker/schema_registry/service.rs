@@ -1,5 +1,5 @@
-//! The registry of one broker. It finds the leader of `_schemas`, and repeats a request until one has
-//! executed it.
+//! The registry of one broker. It finds the leader of `_schemas`, and repeats a request until one
+//! has executed it.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -58,7 +58,8 @@ pub struct BrokerLinks {
     pub tasks: Tasks,
 }
 
-/// Every broker has one, since any may come to lead the topic. It does nothing before its first use.
+/// Every broker has one, since any may come to lead the topic. It does nothing before its first
+/// use.
 pub struct Registry {
     pub(crate) links: BrokerLinks,
     pub(crate) shards: Shards<RegistryMachine>,

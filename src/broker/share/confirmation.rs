@@ -1,12 +1,14 @@
 //! The proof that this broker still leads a share partition, which every delivery needs.
 //!
-//! A leader that has lost contact with the controller does not learn of its successor, and its state
-//! lacks the acknowledgements that the successor has confirmed. The successor first reads the stored
-//! state, after which the share coordinator refuses the writes of earlier leaders. So a write that
-//! begins after the arrival of a request, and succeeds, proves that no successor had confirmed
-//! anything at that arrival. A read is no proof, since a replaced coordinator would answer it.
+//! A leader that has lost contact with the controller does not learn of its successor, and its
+//! state lacks the acknowledgements that the successor has confirmed. The successor first reads the
+//! stored state, after which the share coordinator refuses the writes of earlier leaders. So a
+//! write that begins after the arrival of a request, and succeeds, proves that no successor had
+//! confirmed anything at that arrival. A read is no proof, since a replaced coordinator would
+//! answer it.
 //!
-//! The write of the request's own acknowledgements counts. A partition with one replica needs no proof.
+//! The write of the request's own acknowledgements counts. A partition with one replica needs no
+//! proof.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -56,8 +58,8 @@ impl Confirmations {
         Self { count, writes }
     }
 
-    /// Waits for all writes until `deadline`. A fetch that has `nothing_else` to return then goes on
-    /// waiting for the first of them. [`LoadedPartition::is_confirmed_since`] has the outcomes.
+    /// Waits for all writes until `deadline`. A fetch that has `nothing_else` to return then goes
+    /// on waiting for the first of them. [`LoadedPartition::is_confirmed_since`] has the outcomes.
     pub(super) async fn finish(self, deadline: Instant, nothing_else: bool) {
         let count = self.writes.len();
         let mut writes = FuturesUnordered::from_iter(self.writes);

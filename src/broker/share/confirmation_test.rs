@@ -93,7 +93,8 @@ impl Leader {
         Arc::new(loaded)
     }
 
-    /// Fetches one record. Returns the index of its partition, and the whole seconds since `arrival`.
+    /// Fetches one record. Returns the index of its partition, and the whole seconds since
+    /// `arrival`.
     async fn fetch(&self, arrival: Instant, max_wait_secs: u64) -> (Option<usize>, u64) {
         let session = ShareSession::new("g".into(), "m".into());
         let fetch = ShareFetch {

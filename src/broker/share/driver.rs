@@ -65,7 +65,8 @@ async fn load_and_serve(partition: &LoadedPartition) {
     }
 }
 
-/// A state can lie beyond its log after a restore, or if Apache Kafka has held the unclean election.
+/// A state can lie beyond its log after a restore, or if Apache Kafka has held the unclean
+/// election.
 fn warn_of_missing_records(partition: &LoadedPartition, stored: &StoredState) {
     let after_last = stored
         .batches
@@ -137,7 +138,8 @@ async fn first_offset(partition: &LoadedPartition, latest: i64) -> Result<i64, P
     let settings = partition.settings();
     let reader = replica.reader();
     let epoch = partition.leader_epoch;
-    // The previous leader may have had a higher high watermark, up to the end of its records (KIP-207).
+    // The previous leader may have had a higher high watermark, up to the end of its records
+    // (KIP-207).
     let inherited = reader
         .end_offset_of_epoch(LeaderEpoch(epoch.0 - 1))
         .end_offset;
@@ -232,7 +234,8 @@ async fn write_dead_letters(partition: &LoadedPartition) -> Infallible {
             backoff = RETRY_BACKOFF;
             continue;
         }
-        // The group may be deleted meanwhile, and only these records keep the share partition loaded.
+        // The group may be deleted meanwhile, and only these records keep the share partition
+        // loaded.
         drop(partition.request_check());
         clock::sleep(backoff.next_delay(RETRY_DELAY_MAX)).await;
     }

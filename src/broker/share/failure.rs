@@ -13,7 +13,8 @@ pub enum Failure {
 impl Failure {
     pub(super) const NOT_LEADER: Self = Self::Partition(PartitionFault::NotLeader);
 
-    /// What a client gets for an error of the share coordinator (SharePartition.fetchPersisterError).
+    /// What a client gets for an error of the share coordinator
+    /// (SharePartition.fetchPersisterError).
     pub(super) fn of_coordinator(refusal: Refusal) -> Self {
         let code = match refusal.code {
             code if UNAVAILABLE.contains(&code) => ErrorCode::CoordinatorNotAvailable,

@@ -36,8 +36,8 @@ pub struct ShareFetch<'a> {
     /// Decides whether the client may get this many bytes, before the first record is acquired.
     pub admits: &'a mut (dyn FnMut(u64) -> bool + Send + Sync),
     pub shutdown: &'a Tasks,
-    /// Becomes true when the client has closed its connection. The waiting fetches of dead consumers
-    /// would otherwise use up the deliveries of the next record.
+    /// Becomes true when the client has closed its connection. The waiting fetches of dead
+    /// consumers would otherwise use up the deliveries of the next record.
     pub has_left: watch::Receiver<bool>,
 }
 

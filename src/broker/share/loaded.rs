@@ -73,7 +73,8 @@ struct Inner {
     is_used: bool,
 }
 
-/// Loading leads to serving, and serving back to loading if the stored state was replaced. Both can end.
+/// Loading leads to serving, and serving back to loading if the stored state was replaced. Both can
+/// end.
 enum Phase {
     Loading,
     Serving(Box<Serving>),
@@ -97,7 +98,8 @@ struct Serving {
     /// The check that is due, and the one under way. Their channels close when they end.
     next_check: Option<watch::Sender<()>>,
     check: Option<watch::Sender<()>>,
-    /// Whether waiting changes go before the next check, which new sessions could otherwise delay forever.
+    /// Whether waiting changes go before the next check, which new sessions could otherwise delay
+    /// forever.
     was_checked: bool,
     /// A write that a request has begun, and that the driver must await.
     handed_over: Option<Write>,
@@ -519,8 +521,8 @@ impl LoadedPartition {
         });
     }
 
-    /// Returns whether the state must be loaded again. A check that fails is not repeated, since the
-    /// state epoch still fences the next write.
+    /// Returns whether the state must be loaded again. A check that fails is not repeated, since
+    /// the state epoch still fences the next write.
     pub(super) fn finish_check(&self, stored: Result<StoredState, Refusal>) -> bool {
         let mut inner = self.inner.lock();
         let Phase::Serving(serving) = &mut inner.phase else {

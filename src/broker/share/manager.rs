@@ -144,7 +144,8 @@ impl ShareManager {
         Ok((session.clone(), settings.clone()))
     }
 
-    /// Ends a session and releases the records of its member. Returns false if it had ended already.
+    /// Ends a session and releases the records of its member. Returns false if it had ended
+    /// already.
     pub fn close_session(&self, session: &ShareSession) -> bool {
         let table = &mut *self.table.lock();
         let Some(group) = table.group_of(session) else {

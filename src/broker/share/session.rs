@@ -74,8 +74,8 @@ impl ShareSession {
         }
     }
 
-    /// Each partition, and whether it is new: no fetch of it has succeeded since it was added or had
-    /// an error.
+    /// Each partition, and whether it is new: no fetch of it has succeeded since it was added or
+    /// had an error.
     pub fn partitions(&self) -> Vec<(PartitionId, bool)> {
         let contents = self.contents.lock();
         contents

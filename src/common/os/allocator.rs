@@ -16,7 +16,8 @@ use mimalloc::MiMalloc;
 use super::block_cache::{self, SizeClass};
 
 /// Blocks of this size and more come from mmap(2). mimalloc would keep them for a second after they
-/// are freed, which a small node cannot afford. The usual response to a follower, 10 MiB, is smaller.
+/// are freed, which a small node cannot afford. The usual response to a follower, 10 MiB, is
+/// smaller.
 const LARGE_BLOCK_BYTES: usize = 12 << 20;
 /// The smallest page size of the kernel, to which mmap(2) aligns every block.
 const MIN_PAGE_BYTES: usize = 4096;
@@ -65,7 +66,8 @@ fn free_cached_blocks() {
     }
 }
 
-/// Returns free pages to the system. By itself, mimalloc does so only while the process goes on allocating.
+/// Returns free pages to the system. By itself, mimalloc does so only while the process goes on
+/// allocating.
 pub(crate) fn release_free_pages() {
     free_cached_blocks();
     // SAFETY: the function has no preconditions, and leaves all live blocks alone.
@@ -95,7 +97,8 @@ unsafe impl GlobalAlloc for Allocator {
             return map_pages(layout.size());
         }
         if layout.align() <= WORD_BYTES {
-            // The function for any alignment takes a slow path for blocks over 1 KiB, such as futures.
+            // The function for any alignment takes a slow path for blocks over 1 KiB, such as
+            // futures.
             // SAFETY: mimalloc aligns every block to a word.
             return unsafe { libmimalloc_sys::mi_malloc(layout.size()) }.cast();
         }

@@ -1,8 +1,8 @@
 //! Lets each request of a worker reuse the memory of the one before.
 //!
-//! mimalloc hands out all free blocks of a page before one that was just freed, so a new block is seldom
-//! in the processor's cache. A worker therefore keeps its last freed blocks of each size. They add up to
-//! about 365 KiB at most, but each also keeps mimalloc from releasing its page.
+//! mimalloc hands out all free blocks of a page before one that was just freed, so a new block is
+//! seldom in the processor's cache. A worker therefore keeps its last freed blocks of each size.
+//! They add up to about 365 KiB at most, but each also keeps mimalloc from releasing its page.
 
 use std::alloc::Layout;
 use std::cell::Cell;

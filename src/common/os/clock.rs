@@ -61,8 +61,8 @@ pub async fn sleep_until(deadline: Instant) {
 
 /// Like [`sleep_until`], for frequent waits that mostly end early.
 ///
-/// tokio wakes its own thread through the kernel for a timer that is earlier than all others. A worker
-/// therefore leaves one such timer running, which costs one wake-up for many waits.
+/// tokio wakes its own thread through the kernel for a timer that is earlier than all others. A
+/// worker therefore leaves one such timer running, which costs one wake-up for many waits.
 pub async fn sleep_at_most_until(deadline: Instant) {
     thread_local! {
         static EARLIEST: RefCell<Option<Pin<Box<Timer>>>> = const { RefCell::new(None) };

@@ -1,8 +1,9 @@
 //! The jumps of the clock that a test has asked for. All nodes of the process share them.
 //!
-//! A jump changes neither of the clocks in [`super::clock`], so timestamps stay comparable with those
-//! of clients, and no heartbeat is late. It adds to the age of everything that was stored before it.
-//! Code that lets stored data expire adds [`since_ms`] to the age that the wall clock gives.
+//! A jump changes neither of the clocks in [`super::clock`], so timestamps stay comparable with
+//! those of clients, and no heartbeat is late. It adds to the age of everything that was stored
+//! before it. Code that lets stored data expire adds [`since_ms`] to the age that the wall clock
+//! gives.
 
 use std::sync::atomic::{AtomicI64, Ordering};
 

@@ -365,7 +365,8 @@ impl Disk {
 
     fn overwrite(self, path: &Path, content: &[u8]) -> io::Result<File> {
         let file = self.open(path, OpenMode::Write)?;
-        // ext4 starts to write a truncated file when it is closed, which doubles the cost of a new one.
+        // ext4 starts to write a truncated file when it is closed, which doubles the cost of a new
+        // one.
         if file.len()? > 0 {
             file.set_len(0)?;
         }
@@ -402,8 +403,8 @@ impl Disk {
             .map_err(|(_, errno)| errno.into())
     }
 
-    /// A number that a file keeps through renames and restarts of its machine, and that no copy of the
-    /// file has. Only a snapshot of its whole file system repeats it.
+    /// A number that a file keeps through renames and restarts of its machine, and that no copy of
+    /// the file has. Only a snapshot of its whole file system repeats it.
     pub fn file_identity(self, path: &Path) -> io::Result<u64> {
         // The numbers of inodes differ between two runs of a simulation.
         #[cfg(any(test, feature = "sim"))]
@@ -588,14 +589,15 @@ impl File {
             return Ok(());
         }
         self.0.sync_data().map_err(|error| {
-            // The kernel keeps the pages that it could not write, and never writes them again. The next
-            // process would take them for stored data and append behind a hole.
+            // The kernel keeps the pages that it could not write, and never writes them again. The
+            // next process would take them for stored data and append behind a hole.
             system::evict(self);
             sync_error(error)
         })
     }
 
-    /// Unlike a drop, reports the failure of a file system that stores a file only when it is closed.
+    /// Unlike a drop, reports the failure of a file system that stores a file only when it is
+    /// closed.
     pub fn close(self) -> io::Result<()> {
         Ok(nix::unistd::close(self.0)?)
     }
@@ -628,7 +630,8 @@ pub fn with_suffix(path: &Path, suffix: &str) -> PathBuf {
     name.into()
 }
 
-/// The broker of the protocol tests has the hooks too, and they must cost it no system call or copy.
+/// The broker of the protocol tests has the hooks too, and they must cost it no system call or
+/// copy.
 #[cfg(any(test, feature = "sim"))]
 fn is_simulated() -> bool {
     sim::is_active() || sim_disk::is_recording()

@@ -1,8 +1,8 @@
 //! Notices that the disk of a directory is slow or hangs, and bounds the threads that wait for it.
 //!
-//! An operation only increments two counters, and reads no clock. A monitor compares the counters at
-//! each tick, and sleeps while the directory is idle. It counts ticks and not time, so a process that
-//! was suspended does not blame its disk.
+//! An operation only increments two counters, and reads no clock. A monitor compares the counters
+//! at each tick, and sleeps while the directory is idle. It counts ticks and not time, so a process
+//! that was suspended does not blame its disk.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering::{Relaxed, SeqCst};

@@ -1,7 +1,7 @@
 //! One sync of a whole file system (`syncfs`) in place of thousands of syncs of files in it.
 //!
-//! It is offered only where it guarantees as much as these syncs, and used only while it is cheaper:
-//! it also writes the data of all other users of the file system.
+//! It is offered only where it guarantees as much as these syncs, and used only while it is
+//! cheaper: it also writes the data of all other users of the file system.
 
 use std::fs;
 use std::io;
@@ -61,7 +61,8 @@ impl FileSystem {
     }
 
     /// Makes all files and names durable. An error may concern any file, also that of another
-    /// process. The kernel keeps it for that file too, so the caller then syncs its files one by one.
+    /// process. The kernel keeps it for that file too, so the caller then syncs its files one by
+    /// one.
     pub fn sync(&self) -> io::Result<()> {
         let mut has_failed = self.has_failed.lock();
         if *has_failed {
@@ -81,7 +82,8 @@ impl FileSystem {
             return Ok(());
         }
         system::sync_file_system(&self.dir)?;
-        // Without a journal, ext4 writes the last inodes after it has flushed the cache of the disk.
+        // Without a journal, ext4 writes the last inodes after it has flushed the cache of the
+        // disk.
         self.dir.sync_all()
     }
 

@@ -32,8 +32,8 @@ pub fn open_file_limit_of_node() -> usize {
     open_file_limit() / node_threads::current().map_or(1, |node| node.nodes_in_process)
 }
 
-/// The number of descriptors that clients cannot take. They serve the metadata log, checkpoints, syncs
-/// and the connections between nodes.
+/// The number of descriptors that clients cannot take. They serve the metadata log, checkpoints,
+/// syncs and the connections between nodes.
 pub fn reserved_descriptors(limit: usize) -> usize {
     (limit / 8).min(1024)
 }

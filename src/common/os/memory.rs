@@ -74,7 +74,8 @@ pub fn expect_growth(bytes: usize) {
     }
 }
 
-/// Lets the memory of expired or deleted state return to the system, also on a node that is idle afterwards.
+/// Lets the memory of expired or deleted state return to the system, also on a node that is idle
+/// afterwards.
 pub fn note_freed(bytes: usize) {
     if FREED_BYTES.fetch_add(bytes, Ordering::Relaxed) + bytes >= UNMEASURED_BYTES_MAX {
         FREED_BYTES.store(0, Ordering::Relaxed);
@@ -97,8 +98,9 @@ pub fn release() -> usize {
 
 /// Returns the free pages of this thread to the system, unless it has done so lately.
 ///
-/// The allocator does that only after very many allocations of a thread. The threads for blocking jobs
-/// take turns, so none of them ends or gets that far, and each would keep what its largest job has needed.
+/// The allocator does that only after very many allocations of a thread. The threads for blocking
+/// jobs take turns, so none of them ends or gets that far, and each would keep what its largest job
+/// has needed.
 pub(crate) fn trim_thread() {
     const INTERVAL_NANOS: u64 = 30_000_000_000;
     thread_local! {
@@ -146,7 +148,8 @@ fn share_of_node(bytes: u64) -> usize {
 
 type ReadFile<'a> = &'a dyn Fn(&Path) -> Option<String>;
 
-/// The limits of all groups above that of the process apply too. In a container, the root is its group.
+/// The limits of all groups above that of the process apply too. In a container, the root is its
+/// group.
 fn of_control_groups(read: ReadFile<'_>) -> Option<u64> {
     let limit_in = |line: &str| {
         let (controllers, group) = line.split_once(':')?.1.split_once(":/")?;

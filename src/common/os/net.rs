@@ -108,8 +108,9 @@ impl BoundSocket {
     }
 }
 
-/// A port that refuses connections, and that the system gives to no socket that asks for a free one.
-/// [`bind`] can still take it. Only Linux can keep a port in this state; elsewhere it is merely free.
+/// A port that refuses connections, and that the system gives to no socket that asks for a free
+/// one. [`bind`] can still take it. Only Linux can keep a port in this state; elsewhere it is
+/// merely free.
 #[derive(Debug)]
 pub struct ReservedPort {
     /// The address with the actual port.
@@ -169,8 +170,8 @@ pub fn bind(address: SocketAddr, options: SocketOptions) -> io::Result<BoundSock
         socket.set_recv_buffer_size(size)?;
     }
     socket.set_nonblocking(true)?;
-    // Sockets with SO_REUSEADDR share a port until one of them listens, so the option is set only if
-    // the port is in use: perhaps just by the closed connections of an earlier process.
+    // Sockets with SO_REUSEADDR share a port until one of them listens, so the option is set only
+    // if the port is in use: perhaps just by the closed connections of an earlier process.
     if socket.bind(&address.into()).is_err() {
         socket.set_reuse_address(true)?;
         socket.bind(&address.into())?;

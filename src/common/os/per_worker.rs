@@ -1,7 +1,7 @@
 //! Values of which each worker thread has its own copy.
 //!
-//! A lock or a reference count that all requests use is a write to one cache line, and cores can only
-//! do these one after the other. A copy for each worker lets them work side by side.
+//! A lock or a reference count that all requests use is a write to one cache line, and cores can
+//! only do these one after the other. A copy for each worker lets them work side by side.
 #![expect(unsafe_code, reason = "implementing a raw lock is unsafe")]
 
 use std::cell::Cell;
@@ -62,8 +62,8 @@ impl<T: Default> Default for PerWorker<T> {
     }
 }
 
-/// A counted reference whose count has cache lines of its own. Around an `Arc`, it lets a worker hand
-/// out references without a write to the count that all workers share.
+/// A counted reference whose count has cache lines of its own. Around an `Arc`, it lets a worker
+/// hand out references without a write to the count that all workers share.
 #[derive(Debug, Default)]
 pub struct WorkerRef<T>(Arc<Padded<T>>);
 

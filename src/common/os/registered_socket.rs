@@ -1,5 +1,6 @@
 //! A connected socket that waits in the runtime of the task that polls it. Tasks move between
-//! runtimes (see `workers`), and pooled connections between tasks. Only one task may wait at a time.
+//! runtimes (see `workers`), and pooled connections between tasks. Only one task may wait at a
+//! time.
 
 use std::future::poll_fn;
 use std::io;
@@ -151,7 +152,8 @@ impl RegisteredSocket {
         runtime: RuntimeId,
     ) -> io::Result<()> {
         *registration = None;
-        // SAFETY: The socket is never replaced, and is closed only after its registration is dropped.
+        // SAFETY: The socket is never replaced, and is closed only after its registration is
+        // dropped.
         let events = unsafe { AsyncFd::register(self.socket.as_raw_fd()) }?;
         *registration = Some(Registration { runtime, events });
         Ok(())

@@ -3,7 +3,8 @@
 /// Whether SIGHUP is ignored, as under `nohup`. A handler would undo that.
 #[expect(unsafe_code, reason = "no safe function reads the action of a signal")]
 pub fn is_hangup_ignored() -> bool {
-    // SAFETY: all bits zero are a valid `sigaction`, which has only numbers and an optional pointer.
+    // SAFETY: all bits zero are a valid `sigaction`, which has only numbers and an optional
+    // pointer.
     let mut action: libc::sigaction = unsafe { std::mem::zeroed() };
     // SAFETY: without a new action the call changes nothing, and `action` is valid for the write.
     let result = unsafe { libc::sigaction(libc::SIGHUP, std::ptr::null(), &raw mut action) };

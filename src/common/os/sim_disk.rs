@@ -3,9 +3,9 @@
 //!
 //! Synced changes survive a crash. Of all others, the names in each directory survive up to some
 //! operation. A move to another directory is atomic, and a sync of either makes it durable. The
-//! writes to each file survive up to some write, the last one perhaps in part; or each sector keeps a
-//! different number of writes, because a disk writes in any order. What one file loses is independent
-//! of all other files, so a new segment can outlast the end of the one before it.
+//! writes to each file survive up to some write, the last one perhaps in part; or each sector keeps
+//! a different number of writes, because a disk writes in any order. What one file loses is
+//! independent of all other files, so a new segment can outlast the end of the one before it.
 //!
 //! An operation can be made to fail: a short write, a full disk, or a sync that fails once. After a
 //! failed sync the kernel considers the data clean: a later sync succeeds without writing it.

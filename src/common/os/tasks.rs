@@ -68,8 +68,9 @@ impl Tasks {
         });
     }
 
-    /// Like [`Self::spawn`], on a thread that ends with the task. A disk that blocks the task then holds
-    /// up no other. If the process lacks the resources for that, the task runs like any other.
+    /// Like [`Self::spawn`], on a thread that ends with the task. A disk that blocks the task then
+    /// holds up no other. If the process lacks the resources for that, the task runs like any
+    /// other.
     pub fn spawn_on_own_thread(&self, name: &'static str, future: BoxFuture<'static, ()>) {
         #[cfg(any(test, feature = "sim"))]
         if sim::is_active() {
@@ -250,8 +251,8 @@ pub fn for_each_on_threads<T: Sync>(
     });
 }
 
-/// Starts the first thread of a node that shares its process with others. Returns its runtime, which
-/// ends with `main`.
+/// Starts the first thread of a node that shares its process with others. Returns its runtime,
+/// which ends with `main`.
 pub fn spawn_node_thread(
     node: &Arc<NodeThreads>,
     main: impl Future<Output = ()> + Send + 'static,

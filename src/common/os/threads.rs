@@ -29,7 +29,8 @@ pub fn spawn_thread(
     }
 }
 
-/// Creates a runtime for a single thread. Its blocking jobs belong to the node of the current thread.
+/// Creates a runtime for a single thread. Its blocking jobs belong to the node of the current
+/// thread.
 pub(super) fn new_runtime() -> io::Result<Runtime> {
     let mut builder = Builder::new_current_thread();
     if let Some(node) = node_threads::current() {

@@ -62,8 +62,8 @@ pub struct CleanableRange {
     pub(crate) clean_bytes: u64,
     /// The size in bytes of the part that would be compacted.
     pub(crate) dirty_bytes: u64,
-    /// The part of `clean_bytes` in obsolete markers that are due. Kafka counts them as clean, so its
-    /// compactions of small transactions become ever rarer, and the log grows for ever.
+    /// The part of `clean_bytes` in obsolete markers that are due. Kafka counts them as clean, so
+    /// its compactions of small transactions become ever rarer, and the log grows for ever.
     pub(crate) marker_bytes: u64,
     /// The time since the oldest dirty record exceeded `max.compaction.lag.ms`, or 0.
     pub delay_ms: i64,

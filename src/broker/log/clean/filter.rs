@@ -49,14 +49,15 @@ pub(crate) struct FilteredBatch {
     pub(crate) records: u64,
 }
 
-/// The largest compressed record that compaction loads. A leader may itself have compressed a record
-/// of any size that `max.message.bytes` allows, and such a record must not stop compaction.
+/// The largest compressed record that compaction loads. A leader may itself have compressed a
+/// record of any size that `max.message.bytes` allows, and such a record must not stop compaction.
 pub(super) fn record_bytes_max(config: &LogConfig) -> u64 {
     config.record_bytes_max.max(config.max_message_bytes as u64)
 }
 
-/// Returns an error if a compressed batch has a record above the limit of its topic, since compaction
-/// would load that record into memory. A follower, or a leader under a higher limit, can store one.
+/// Returns an error if a compressed batch has a record above the limit of its topic, since
+/// compaction would load that record into memory. A follower, or a leader under a higher limit, can
+/// store one.
 pub(super) fn check_record_sizes(batch: &Batch<'_>, bytes_max: u64) -> Result<(), BadRecord> {
     if bytes_max >= RECORD_BYTES_MAX || batch.header.codec() == Ok(Codec::None) {
         return Ok(());
@@ -64,7 +65,8 @@ pub(super) fn check_record_sizes(batch: &Batch<'_>, bytes_max: u64) -> Result<()
     validate_limited_records(batch, INFLATED_BYTES_MAX, bytes_max, drop)
 }
 
-/// Removes the records of a batch for which `is_retained` returns false. Control records are always kept.
+/// Removes the records of a batch for which `is_retained` returns false. Control records are always
+/// kept.
 pub(crate) fn filter_batch(
     batch: &Batch<'_>,
     retention: BatchRetention,

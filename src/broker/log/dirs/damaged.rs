@@ -32,8 +32,8 @@ impl LogDirs {
         self.add_damaged(dir, partition_dir.clone(), dir.previous_offsets(partition));
     }
 
-    /// The same for a log whose recovery needs space. The other logs are served, so that they or this
-    /// one can be deleted.
+    /// The same for a log whose recovery needs space. The other logs are served, so that they or
+    /// this one can be deleted.
     pub(super) fn report_lack_of_space(
         &self,
         dir: &Arc<LogDir>,
@@ -75,7 +75,8 @@ impl LogDirs {
         was_in_use
     }
 
-    /// Leaves the files of a log as they are until the next start. Returns false if it was not in use.
+    /// Leaves the files of a log as they are until the next start. Returns false if it was not in
+    /// use.
     pub fn take_log_offline(&self, partition: &TopicPartition) -> bool {
         let Some(handle) = self.logs.write().remove(partition) else {
             return false;

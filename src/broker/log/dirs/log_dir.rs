@@ -338,8 +338,8 @@ impl LogDir {
         self.write_cleaner_offsets(&all)
     }
 
-    /// Makes the compaction of a truncated log start over. On a full disk the checkpoint is removed,
-    /// so that a restart before its next write compacts all logs from their start.
+    /// Makes the compaction of a truncated log start over. On a full disk the checkpoint is
+    /// removed, so that a restart before its next write compacts all logs from their start.
     pub fn reset_cleaner_offset(&self, partition: &TopicPartition) -> Result<(), Fault> {
         match self.set_cleaner_offset(partition, None) {
             Err(fault) if fault.is_transient() => self.remove_checkpoint(CLEANER_OFFSETS),
@@ -631,8 +631,8 @@ impl LogDir {
             .extend([RECOVERY_POINTS, LOG_STARTS, HIGH_WATERMARKS]);
     }
 
-    /// Removes recovery points that are too high, which needs no space. Until the next checkpoint, a
-    /// crash leads to the recovery of all segments.
+    /// Removes recovery points that are too high, which needs no space. Until the next checkpoint,
+    /// a crash leads to the recovery of all segments.
     pub(super) fn remove_recovery_points(&self) -> Result<(), Fault> {
         self.remove_checkpoint(RECOVERY_POINTS)
     }

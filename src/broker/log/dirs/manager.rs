@@ -371,8 +371,8 @@ impl LogDirs {
     }
 
     /// The directories for a new log. If all are cordoned, the controller has assigned the replica
-    /// before it knew that, and the first directory takes it. `planned` is the number of logs that a
-    /// directory is about to get.
+    /// before it knew that, and the first directory takes it. `planned` is the number of logs that
+    /// a directory is about to get.
     pub fn emptiest_first(&self, planned: &dyn Fn(&LogDir) -> usize) -> Vec<Arc<LogDir>> {
         let logs = self.logs.read();
         let futures = self.futures.read();
@@ -417,7 +417,8 @@ impl LogDirs {
         self.write_in(dir, &|| dir.sync())
     }
 
-    /// Makes new logs durable together if they are many, which saves the syncs of their first appends.
+    /// Makes new logs durable together if they are many, which saves the syncs of their first
+    /// appends.
     pub fn sync_new_logs(&self) {
         for dir in self.dirs().iter().filter(|it| !it.watch.is_hanging()) {
             dir.group_sync.sync_new_logs();

@@ -1,5 +1,5 @@
-//! The file in which a log directory stores its [`SyncProof`]. It exists only while some topic syncs
-//! every record.
+//! The file in which a log directory stores its [`SyncProof`]. It exists only while some topic
+//! syncs every record.
 //!
 //! The file names the processes for which it holds. So it proves nothing in a copy from the time of
 //! an earlier process, or after a run of Apache Kafka or an earlier release, which ignore it.
@@ -26,7 +26,8 @@ pub struct ProofFile {
     dir: PathBuf,
     /// The incarnation id of this process.
     process: OnceLock<Uuid>,
-    /// `None` during a write and after a failed one, when the file may have its old or its new content.
+    /// `None` during a write and after a failed one, when the file may have its old or its new
+    /// content.
     stored: Mutex<Option<SyncProof>>,
 }
 

@@ -143,8 +143,8 @@ impl Log {
             .check_equal(self.log_end_offset(), copy.log_end_offset())
             .with_path(&self.dir)?;
         copy.sync_new_dir()?;
-        // A mark is the file in which a tiered log stores its log start offset. The copy needs one, since
-        // the checkpoint of its directory may lack a start that is below the first segment.
+        // A mark is the file in which a tiered log stores its log start offset. The copy needs one,
+        // since the checkpoint of its directory may lack a start that is below the first segment.
         if copy.mark.is_some() || self.mark.is_some() {
             copy.advance_log_start_offset(self.log_start_offset())?;
             copy.store_log_start()?;

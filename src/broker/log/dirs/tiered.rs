@@ -1,8 +1,8 @@
 //! What tiered storage needs of the log directories: a place for its cache, a reserve, and the logs
 //! whose first segments are in remote storage.
 //!
-//! A log that Apache Kafka has tiered has no mark. Opening it would raise its log start offset to the
-//! first local segment and cut its leader epochs. Kafka would then delete the remote segments.
+//! A log that Apache Kafka has tiered has no mark. Opening it would raise its log start offset to
+//! the first local segment and cut its leader epochs. Kafka would then delete the remote segments.
 
 use std::path::{Path, PathBuf};
 

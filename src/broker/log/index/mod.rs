@@ -63,8 +63,8 @@ struct Neighbours<const N: usize> {
 }
 
 impl<const N: usize> Neighbours<N> {
-    /// Searches the part of an index with `len` entries that starts at `first_index`. Returns `None`
-    /// if the wanted place may lie outside of it.
+    /// Searches the part of an index with `len` entries that starts at `first_index`. Returns
+    /// `None` if the wanted place may lie outside of it.
     fn within(
         (first_index, entries): (usize, &[[u8; N]]),
         len: usize,

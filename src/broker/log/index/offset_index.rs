@@ -36,8 +36,8 @@ impl OffsetIndex {
         self.push(entry)
     }
 
-    /// The index entry with the largest offset that is not above `offset`, and the next one. Without
-    /// such an entry, the first is the start of the segment.
+    /// The index entry with the largest offset that is not above `offset`, and the next one.
+    /// Without such an entry, the first is the start of the segment.
     pub(crate) fn lookup(
         &self,
         offset: i64,

@@ -26,7 +26,8 @@ use barnabas_base::FastMap;
 use barnabas_protocol::records::batch::BatchHeader;
 use snapshot::StoredProducer;
 
-/// The memory that a partition needs for a producer, with its share of a growing table and a snapshot.
+/// The memory that a partition needs for a producer, with its share of a growing table and a
+/// snapshot.
 pub const PRODUCER_BYTES: usize = 1 << 10;
 
 /// The number of batches kept for each producer to recognize retries.
@@ -58,8 +59,8 @@ struct Producer {
     batches: Vec<ProducerBatch>,
     /// The leader epoch of the last batch; `None` if that comes from a snapshot.
     leader_epoch: Option<i32>,
-    /// The last batches before that leader epoch. Java's producer limits its requests for each broker,
-    /// so it may send any number of batches to a new leader before it repeats these.
+    /// The last batches before that leader epoch. Java's producer limits its requests for each
+    /// broker, so it may send any number of batches to a new leader before it repeats these.
     former_batches: Box<[ProducerBatch]>,
     last_timestamp: i64,
     coordinator_epoch: i32,
@@ -396,7 +397,8 @@ impl Producers {
         }
     }
 
-    /// Notes how far the log is committed now, and keeps one earlier note that is at least as old as `deadline`.
+    /// Notes how far the log is committed now, and keeps one earlier note that is at least as old
+    /// as `deadline`.
     pub(crate) fn record_check(&mut self, (now_ms, committed_end): (i64, i64), deadline: i64) {
         let old = self.checks.partition_point(|it| it.0 <= deadline);
         self.checks.drain(..old.saturating_sub(1));
@@ -408,8 +410,8 @@ impl Producers {
         }
     }
 
-    /// Removes the producers that have written nothing since `deadline`. The timestamp of a record proves
-    /// nothing, since a client may copy old ones, so the offsets of earlier checks decide.
+    /// Removes the producers that have written nothing since `deadline`. The timestamp of a record
+    /// proves nothing, since a client may copy old ones, so the offsets of earlier checks decide.
     pub(crate) fn remove_silent_since(&mut self, deadline: i64) {
         let old = self.checks.iter().take_while(|it| it.0 <= deadline);
         let below = old.last().map_or(i64::MIN, |it| it.1);
@@ -529,7 +531,8 @@ impl Producers {
         self.by_id.contains_key(&producer_id)
     }
 
-    /// Whether the log has the batch before this one, or this one itself; `None` for an unknown producer.
+    /// Whether the log has the batch before this one, or this one itself; `None` for an unknown
+    /// producer.
     pub(crate) fn has_predecessor_of(&self, header: &BatchHeader) -> Option<bool> {
         let known = self.by_id.get(&header.producer_id);
         let check = ProducerCheck { header, known };

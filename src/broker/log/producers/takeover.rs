@@ -1,9 +1,9 @@
 //! Unknown producers at a leader that has just taken over.
 //!
-//! Java's producer sends to a new leader while earlier batches are still under way to the former one.
-//! A log that does not know the producer would store the later batch, and could then never store the
-//! earlier ones. So it refuses such a batch once. A retry begins with the oldest open batch, so the
-//! same sequence returns only from a producer whose state has expired.
+//! Java's producer sends to a new leader while earlier batches are still under way to the former
+//! one. A log that does not know the producer would store the later batch, and could then never
+//! store the earlier ones. So it refuses such a batch once. A retry begins with the oldest open
+//! batch, so the same sequence returns only from a producer whose state has expired.
 
 use barnabas_base::FastMap;
 use barnabas_protocol::records::batch::BatchHeader;

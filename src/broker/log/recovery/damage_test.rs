@@ -62,7 +62,8 @@ fn write_byte(path: &Path, at: usize, byte: u8) {
     file.write_all_at(&[byte], at as u64).unwrap();
 }
 
-/// A leader with such a log stored the retry of a lost batch again, behind the follower's copy of it.
+/// A leader with such a log stored the retry of a lost batch again, behind the follower's copy of
+/// it.
 #[test]
 fn a_gap_that_only_empty_segments_follow_ends_the_log() {
     let dir = TempDir::new();

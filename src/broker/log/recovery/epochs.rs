@@ -1,8 +1,8 @@
 //! Makes the stored leader epochs cover exactly the records of a log that was just opened.
 //!
-//! DeleteRecords shortens the epochs at once, but the log start offset is checkpointed later. After a
-//! crash in between, the deleted records are back without their epochs. A leader would then attribute
-//! them to any older epoch, and miss that a follower has other records at their offsets.
+//! DeleteRecords shortens the epochs at once, but the log start offset is checkpointed later. After
+//! a crash in between, the deleted records are back without their epochs. A leader would then
+//! attribute them to any older epoch, and miss that a follower has other records at their offsets.
 
 use std::ops::Range;
 

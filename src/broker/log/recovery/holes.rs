@@ -1,4 +1,5 @@
-//! Decides whether offsets that are missing between two segments are a hole that a power loss has left.
+//! Decides whether offsets that are missing between two segments are a hole that a power loss has
+//! left.
 //!
 //! A log ends at its first hole, because the records behind it may depend on lost ones: without an
 //! abort marker, the next commit marker of that producer would commit the aborted records. And a
@@ -63,8 +64,8 @@ impl HoleDetector {
         })
     }
 
-    /// Whether the log must end at `gap`, which reaches from the last batch of a segment to the first
-    /// of the `later` segments.
+    /// Whether the log must end at `gap`, which reaches from the last batch of a segment to the
+    /// first of the `later` segments.
     pub(super) fn is_hole(&self, gap: Range<i64>, later: &[Arc<Segment>]) -> Result<bool, Fault> {
         if gap.is_empty() {
             return Ok(false);
@@ -83,9 +84,10 @@ impl HoleDetector {
         let was_contiguous = self
             .contiguous
             .is_some_and(|it| it.has_no_gap_before(gap.end));
-        // This is the only proof in a log of Apache Kafka or of an earlier release. An index entry is
-        // written after its batch, removed before it, and replaced together with a compacted segment.
-        // So without a loss of writes, no entry names an offset behind the last batch of its segment.
+        // This is the only proof in a log of Apache Kafka or of an earlier release. An index entry
+        // is written after its batch, removed before it, and replaced together with a compacted
+        // segment. So without a loss of writes, no entry names an offset behind the last batch of
+        // its segment.
         let was_indexed = self.last_indexed.iter().any(|it| gap.contains(it));
         let is_proven = was_contiguous || was_indexed;
         if !is_proven && !self.is_compacted {

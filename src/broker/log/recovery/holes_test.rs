@@ -1,4 +1,5 @@
-//! Tests of logs that lack offsets in their middle: a hole ends the log, and a gap of compaction does not.
+//! Tests of logs that lack offsets in their middle: a hole ends the log, and a gap of compaction
+//! does not.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};

@@ -2,11 +2,10 @@
 //!
 //! After an orderly stop, only the last batches are read. After a crash, all batches above the
 //! recovery point are read and checked. The log ends before the first invalid batch or at the first
-//! hole between two segments, so that only a tail is lost. Indexes, leader epochs and producer state are
-//! rebuilt. Indexes are not synced together with their
-//! batches, so batch headers are also read from the last resume point below the recovery point, or
-//! from the start of that segment. File changes that the crash interrupted are first undone or
-//! completed.
+//! hole between two segments, so that only a tail is lost. Indexes, leader epochs and producer
+//! state are rebuilt. Indexes are not synced together with their batches, so batch headers are also
+//! read from the last resume point below the recovery point, or from the start of that segment.
+//! File changes that the crash interrupted are first undone or completed.
 //!
 //! - [`options`]: what is known of a log before it is opened
 //! - [`epochs`]: fits the stored leader epochs to the records
@@ -198,8 +197,8 @@ pub(crate) fn open(
     Ok(log)
 }
 
-/// Reads the leader epoch checkpoint. A crash can only damage that of a log without batches. Returns
-/// `None` for a damaged file, whose epochs are then read from all batches.
+/// Reads the leader epoch checkpoint. A crash can only damage that of a log without batches.
+/// Returns `None` for a damaged file, whose epochs are then read from all batches.
 fn load_epochs(options: &mut LogOpenOptions) -> Result<Option<Vec<(i32, i64)>>, Fault> {
     let path = options.dir.join(LEADER_EPOCHS);
     match checkpoint::read_epochs(options.cache.disk(), &path) {
@@ -381,7 +380,8 @@ fn finish_interrupted_changes(options: &LogOpenOptions) -> Result<StoredFiles, F
     })
 }
 
-/// Returns the stored range, or removes it if another program has added a segment or a second range.
+/// Returns the stored range, or removes it if another program has added a segment or a second
+/// range.
 fn valid_contiguous_range(
     options: &LogOpenOptions,
     ranges: &[ContiguousRange],
@@ -649,7 +649,8 @@ struct SegmentRead {
     valid_bytes: u64,
     /// Whether no invalid batch follows that position.
     is_whole: bool,
-    /// Whether the segment ends at a resume point, so that its batches and their indexes are durable.
+    /// Whether the segment ends at a resume point, so that its batches and their indexes are
+    /// durable.
     is_unchanged: bool,
 }
 

@@ -1,8 +1,8 @@
 //! Keeps the records that lie behind the end of a recovered log, which may be their only copy.
 //!
-//! 1. Their segments get the suffix `.stray`, which removes them from the log and needs no space. The
-//!    newest goes first, and the segment with the hole is truncated last. After a crash in between,
-//!    the next recovery therefore finds the same hole.
+//! 1. Their segments get the suffix `.stray`, which removes them from the log and needs no space.
+//!    The newest goes first, and the segment with the hole is truncated last. After a crash in
+//!    between, the next recovery therefore finds the same hole.
 //! 2. These files move to a new directory `TOPIC-PARTITION.ID-stray`. If the disk is too full for a
 //!    directory, they stay where they are, and each start tries again.
 
@@ -25,11 +25,12 @@ use barnabas_protocol::records::batch::{COMMON_HEADER_LEN, CommonHeader};
 
 const LOGGER: &str = "barnabas::log::recovery";
 
-/// The number of false headers after which the search for a batch gives up. Each can cost the checksum
-/// of a whole segment, and the value of a record can consist of them.
+/// The number of false headers after which the search for a batch gives up. Each can cost the
+/// checksum of a whole segment, and the value of a record can consist of them.
 const FALSE_HEADERS_MAX: usize = 64;
 
-/// Takes segments out of the log for good, and keeps those that have a batch. Returns whether any has.
+/// Takes segments out of the log for good, and keeps those that have a batch. Returns whether any
+/// has.
 pub(super) fn remove_segments(
     options: &LogOpenOptions,
     segments: &[Arc<Segment>],
@@ -171,7 +172,8 @@ fn end_offset(options: &LogOpenOptions, base_offset: i64) -> Result<i64, Fault> 
     Ok(end)
 }
 
-/// The first batch with a correct checksum at or behind `position` whose offsets reach `offset_min`.
+/// The first batch with a correct checksum at or behind `position` whose offsets reach
+/// `offset_min`.
 fn find_valid_batch(
     segment: &Segment,
     mut position: u64,

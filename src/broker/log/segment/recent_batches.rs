@@ -15,7 +15,8 @@ const SHARED_POSITIONS: usize = 256 << 10;
 
 static BUSY_LOGS: AtomicUsize = AtomicUsize::new(0);
 
-/// The number of positions at which a log drops older ones. It is a power of two, like the capacity of a list.
+/// The number of positions at which a log drops older ones. It is a power of two, like the capacity
+/// of a list.
 #[derive(Debug)]
 pub(crate) struct PositionLimit {
     pub(crate) count: usize,
@@ -176,8 +177,8 @@ impl RecentBatches {
             return None;
         }
         let below = |batch: &RecentBatch| batch.last_offset() < offset;
-        // Most reads begin and end near the end of the log, and each step of a binary search misses the
-        // processor's cache.
+        // Most reads begin and end near the end of the log, and each step of a binary search misses
+        // the processor's cache.
         if let Some(newer) = self.batches.iter().rev().take(8).position(below) {
             return Some(self.batches.len() - newer);
         }

@@ -1,5 +1,5 @@
-//! Background work with one job at a time for each log directory, so that a hanging disk delays only
-//! its own. Work for a busy directory accumulates until its job has ended.
+//! Background work with one job at a time for each log directory, so that a hanging disk delays
+//! only its own. Work for a busy directory accumulates until its job has ended.
 
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 
@@ -27,7 +27,8 @@ impl<W: Default> DirJobs<W> {
         self.waiting.entry(dir).or_default()
     }
 
-    /// Starts a job for each directory that has work and is not busy. Jobs run during [`Self::next`].
+    /// Starts a job for each directory that has work and is not busy. Jobs run during
+    /// [`Self::next`].
     pub(super) fn start(&mut self, job: &dyn Fn(DirectoryId, W) -> BoxFuture<'static, NextVisits>) {
         for (dir, work) in std::mem::take(&mut self.waiting) {
             if self.busy.insert(dir) {

@@ -1,5 +1,6 @@
-//! Finds transactions that hang: they are open in a log, but no coordinator will end them. They stop
-//! consumers with `read_committed` and compaction. Only leaders with an open transaction are checked.
+//! Finds transactions that hang: they are open in a log, but no coordinator will end them. They
+//! stop consumers with `read_committed` and compaction. Only leaders with an open transaction are
+//! checked.
 
 use std::collections::{BTreeMap, HashSet};
 use std::sync::Arc;
@@ -43,7 +44,8 @@ impl ReplicaManager {
         (open.last_timestamp > 0 && age_ms > timeout_ms + GRACE_MS).then_some(open)
     }
 
-    /// Waits for the next periodic check, and returns the partitions that may have open transactions.
+    /// Waits for the next periodic check, and returns the partitions that may have open
+    /// transactions.
     pub async fn next_check_of_transactions(&self) -> Vec<Arc<Partition>> {
         self.next_partitions_of(&self.background.checked_transactions)
             .await

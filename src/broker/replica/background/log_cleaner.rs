@@ -96,7 +96,8 @@ impl Partition {
     }
 
     /// Takes the directory offline after a disk error, and tries again after a transient one. A log
-    /// that cannot be parsed is excluded from compaction (LogCleanerManager.markPartitionUncleanable).
+    /// that cannot be parsed is excluded from compaction
+    /// (LogCleanerManager.markPartitionUncleanable).
     fn handle_clean_fault(&self, fault: Fault) {
         if fault.is_transient() {
             self.queue_for_cleanup();
@@ -195,7 +196,8 @@ impl ReplicaManager {
     }
 
     async fn run_log_cleaner(self: Arc<Self>, tasks: &Tasks) {
-        // Directories take turns, since the options limit the threads, memory and I/O of the whole node.
+        // Directories take turns, since the options limit the threads, memory and I/O of the whole
+        // node.
         let turns = Arc::new(tokio::sync::Mutex::new(()));
         let job = |dir, keys| -> BoxFuture<'static, _> {
             let this = self.clone();

@@ -29,8 +29,8 @@ const LOGGER: &str = "barnabas::replica::background::maintenance";
 impl ReplicaManager {
     /// Writes the checkpoints and closes all logs. Nothing may be appended afterwards.
     pub fn close_logs(&self, broker_epoch: i64) {
-        // The maintenance may have stopped before it took these logs offline. Without a clean close,
-        // the next start recovers them.
+        // The maintenance may have stopped before it took these logs offline. Without a clean
+        // close, the next start recovers them.
         for partition in self.partitions().iter().filter(|it| it.has_violation()) {
             self.dirs.take_log_offline(&partition.name);
         }

@@ -8,8 +8,8 @@ use barnabas_os::tasks::{self, Tasks};
 const THREADS_MAX: usize = 8;
 
 impl ReplicaManager {
-    /// Does the work that is due in all partitions. Blocks on disk I/O. A compaction ends early when
-    /// `tasks` stop.
+    /// Does the work that is due in all partitions. Blocks on disk I/O. A compaction ends early
+    /// when `tasks` stop.
     pub fn clean_all_now(&self, tasks: &Tasks) {
         let mut partitions = self.partitions();
         partitions.retain(|it| it.reader().log_end_offset() > 0);

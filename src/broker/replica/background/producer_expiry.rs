@@ -1,8 +1,9 @@
 //! Removes the state of producers that have not written for `producer.id.expiration.ms`. Checks are
 //! at least `producer.id.expiration.check.interval.ms` apart (UnifiedLog.producerExpireCheck).
 //!
-//! A node that is short of memory also forgets producers that have been silent for half an hour, so that
-//! finished jobs make room for living clients. Partitions without producer state have no timer.
+//! A node that is short of memory also forgets producers that have been silent for half an hour, so
+//! that finished jobs make room for living clients. Partitions without producer state have no
+//! timer.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;

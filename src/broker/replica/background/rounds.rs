@@ -21,8 +21,8 @@ type RoundJob<'a> =
 impl ReplicaManager {
     /// Visits partitions in rounds until the task group stops, but none while no partition has
     /// changed and no timer has expired. The two durations are the minimum delay before the first
-    /// round and between later rounds. `visit` may block on disk I/O. It returns the wall-clock time
-    /// in milliseconds at which to visit the partition again without a change.
+    /// round and between later rounds. `visit` may block on disk I/O. It returns the wall-clock
+    /// time in milliseconds at which to visit the partition again without a change.
     pub(super) async fn run_rounds(
         self: &Arc<Self>,
         changed: &ChangedPartitions,

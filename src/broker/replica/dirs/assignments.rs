@@ -30,8 +30,8 @@ impl ReplicaManager {
         }
     }
 
-    /// Lets another replica lead a partition whose log cannot be created here (see `withdrawal.rs`).
-    /// Followers stay, since no leader would remain if all disks are full.
+    /// Lets another replica lead a partition whose log cannot be created here (see
+    /// `withdrawal.rs`). Followers stay, since no leader would remain if all disks are full.
     pub(crate) fn withdraw_without_log(&self, key: PartitionKey, state: &LeaderAndIsr) {
         if state.leader == self.node && state.isr.len() > state.required_in_sync() {
             self.withdrawn_creations.lock().insert(key);

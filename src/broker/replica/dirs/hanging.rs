@@ -17,7 +17,8 @@ use barnabas_metadata::image::brokers::LOST;
 use barnabas_metadata::image::{MetadataImage, topics};
 
 impl ReplicaManager {
-    /// Decides anew about the replicas in a directory that has become stuck, or works again. May block.
+    /// Decides anew about the replicas in a directory that has become stuck, or works again. May
+    /// block.
     pub fn review_dir(&self, dir: &Arc<LogDir>) {
         let mut keys: Vec<_> = self.partitions_in(dir).iter().map(|it| it.key()).collect();
         keys.extend(

@@ -9,11 +9,12 @@
 //!
 //! The broker stays fenced until the metadata names [`EMPTY`] as the directory of such a replica.
 //! Until then its checkpoints keep the offsets of the log, so that a crash does not hide the loss.
-//! Below [`MetadataVersion::DIRECTORIES`], partition records have no directories, so none of this applies.
+//! Below [`MetadataVersion::DIRECTORIES`], partition records have no directories, so none of this
+//! applies.
 //!
-//! Controllers of Apache Kafka and of earlier releases leave such a replica among the eligible leader
-//! replicas (ELR). It then copies the log as an *eligible copy*, which stays [`EMPTY`] in the metadata
-//! until it has left the ELR.
+//! Controllers of Apache Kafka and of earlier releases leave such a replica among the eligible
+//! leader replicas (ELR). It then copies the log as an *eligible copy*, which stays [`EMPTY`] in
+//! the metadata until it has left the ELR.
 
 use std::collections::HashSet;
 use std::sync::Arc;
@@ -32,8 +33,8 @@ const LOGGER: &str = "barnabas::replica::dirs::lost_logs";
 
 impl ReplicaManager {
     /// Waits until the controller can no longer elect a replica in place of its lost log, and knows
-    /// the logs that are back. Kafka's controllers elect when they unfence a broker, but not when it
-    /// reports a directory afterwards.
+    /// the logs that are back. Kafka's controllers elect when they unfence a broker, but not when
+    /// it reports a directory afterwards.
     pub async fn wait_until_lost_logs_are_reported(&self) {
         let mut images = self.effective_image.subscribe();
         let is_back =
@@ -64,8 +65,8 @@ impl ReplicaManager {
         }
     }
 
-    /// Finds the lost logs at the start, and queues their report. The checkpoints of `strays` belong
-    /// to earlier topics with the same name.
+    /// Finds the lost logs at the start, and queues their report. The checkpoints of `strays`
+    /// belong to earlier topics with the same name.
     pub(super) fn find_lost_logs(&self, image: &MetadataImage, strays: &HashSet<TopicPartition>) {
         if image.features.metadata_version() < MetadataVersion::DIRECTORIES {
             return;

@@ -1,4 +1,5 @@
-//! What a broker reports of a lost log, also to controllers that leave it among the eligible leaders.
+//! What a broker reports of a lost log, also to controllers that leave it among the eligible
+//! leaders.
 
 use std::path::Path;
 use std::sync::Arc;

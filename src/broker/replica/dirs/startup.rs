@@ -28,8 +28,8 @@ type IsDeleted<'a> = &'a dyn Fn(Option<TopicId>) -> bool;
 
 impl ReplicaManager {
     /// Opens all existing logs and creates the partitions of this node. Other logs are deleted if
-    /// `was_removed` proves the deletion of their topic, and else set aside as stray. Blocks on disk
-    /// I/O.
+    /// `was_removed` proves the deletion of their topic, and else set aside as stray. Blocks on
+    /// disk I/O.
     pub fn load_logs(&self, image: &Arc<MetadataImage>, was_removed: &dyn Fn(TopicId) -> bool) {
         let is_deleted = |id: Option<TopicId>| {
             id.is_some_and(|id| image.topics.topic_by_id(id).is_none() && was_removed(id))

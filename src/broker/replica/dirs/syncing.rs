@@ -21,7 +21,8 @@ const LOGGER: &str = "barnabas::replica::dirs::syncing";
 const THREADS_MAX: usize = 32;
 
 impl ReplicaManager {
-    /// Must precede the opening of the logs, since the options may have changed while the node was down.
+    /// Must precede the opening of the logs, since the options may have changed while the node was
+    /// down.
     pub(super) fn restrict_proofs_at_start(&self, image: &MetadataImage) {
         let topics = config::synced_topics(&self.options.current(), image);
         for dir in self.dirs.dirs() {

@@ -47,7 +47,8 @@ impl Partition {
             .ok_or(PartitionFault::Offline)
     }
 
-    /// Appends batches with their own offsets: as the leader with `role`, or else before any election.
+    /// Appends batches with their own offsets: as the leader with `role`, or else before any
+    /// election.
     pub fn append_restored(
         &self,
         batches: &Bytes,

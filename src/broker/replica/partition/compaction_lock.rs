@@ -30,7 +30,8 @@ impl CompactionLock {
         self.generation.load(Ordering::Acquire)
     }
 
-    /// Starts a compaction of the records that were selected in `generation`, if they are unchanged.
+    /// Starts a compaction of the records that were selected in `generation`, if they are
+    /// unchanged.
     pub(crate) fn begin(&self, generation: u32) -> Option<MutexGuard<'_, ()>> {
         Some(self.lock.lock()).filter(|_| self.generation() == generation)
     }

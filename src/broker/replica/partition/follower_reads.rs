@@ -37,8 +37,8 @@ impl Partition {
         }
     }
 
-    /// Whether a truncation has begun since the admission. The records that were found may then lack
-    /// their aborted transactions.
+    /// Whether a truncation has begun since the admission. The records that were found may then
+    /// lack their aborted transactions.
     pub fn was_truncated_during(&self, read: FollowerRead) -> bool {
         self.leadership().truncations() != read.truncations
     }

@@ -18,8 +18,8 @@ pub struct EmptyRead {
 }
 
 impl Partition {
-    /// Parks the partition in a session, unless another read could have another result. Only a leader
-    /// does so, because the response of a follower also depends on the time.
+    /// Parks the partition in a session, unless another read could have another result. Only a
+    /// leader does so, because the response of a follower also depends on the time.
     pub fn park(
         &self,
         read: &EmptyRead,
@@ -29,8 +29,8 @@ impl Partition {
         let is_unchanged = || {
             let is_leader = self.check_leader(read.leader_epoch).is_ok();
             let offsets = self.offsets();
-            // A consumer that waits for an open transaction is not parked, since only changes of the
-            // high watermark are signalled, not those of the last stable offset.
+            // A consumer that waits for an open transaction is not parked, since only changes of
+            // the high watermark are signalled, not those of the last stable offset.
             let end_offset = match read.follower {
                 Some(_) => offsets.log_end_offset,
                 None => offsets.high_watermark,

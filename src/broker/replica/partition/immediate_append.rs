@@ -26,8 +26,9 @@ pub struct ImmediateAppends {
 }
 
 impl Partition {
-    /// Appends the leading batches of a client that need no waiting, with as few writes as possible.
-    /// All others are left for [`Self::append`], which also explains why a batch is invalid.
+    /// Appends the leading batches of a client that need no waiting, with as few writes as
+    /// possible. All others are left for [`Self::append`], which also explains why a batch is
+    /// invalid.
     pub fn append_immediately<'a>(
         &self,
         batches: impl Iterator<Item = &'a [u8]>,

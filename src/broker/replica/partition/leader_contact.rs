@@ -31,7 +31,8 @@ pub(super) struct LeaderContact {
     responses: Vec<Arc<ResponseTime>>,
 }
 
-/// The time of the last response to a fetcher. Responses omit idle partitions, and count for them too.
+/// The time of the last response to a fetcher. Responses omit idle partitions, and count for them
+/// too.
 #[derive(Debug, Default)]
 pub(crate) struct ResponseTime(Mutex<Option<Instant>>);
 
@@ -45,8 +46,9 @@ impl ResponseTime {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Referral {
     pub leader: Option<NodeId>,
-    /// False while the leader may still select this follower. The request then waits as it would for
-    /// records, so that the consumer does not alternate between the two brokers without a pause.
+    /// False while the leader may still select this follower. The request then waits as it would
+    /// for records, so that the consumer does not alternate between the two brokers without a
+    /// pause.
     pub is_immediate: bool,
 }
 
@@ -79,7 +81,8 @@ impl LeaderContact {
         now: Instant,
     ) -> Option<Referral> {
         let is_in_sync = state.isr.contains(&follower);
-        // A follower that is also cut off from the controllers never learns that it has left the ISR.
+        // A follower that is also cut off from the controllers never learns that it has left the
+        // ISR.
         let is_cut_off = now.saturating_duration_since(self.last_response()) > state.limits.lag_max;
         let serves = self.is_log_verified && (has_records || (is_in_sync && !is_cut_off));
         (!serves).then_some(Referral {

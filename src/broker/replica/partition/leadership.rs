@@ -7,9 +7,9 @@
 //! | another node | `Following` | rises with the leader's, and falls with a truncation |
 //! | no leader | `Idle` | stays |
 //!
-//! Only the controller changes the ISR. While a proposal is undecided, the members of the old and of
-//! the new ISR count for the high watermark (KIP-497). A replaced leader therefore commits nothing:
-//! its successor no longer fetches from it, and the controller refuses its proposals.
+//! Only the controller changes the ISR. While a proposal is undecided, the members of the old and
+//! of the new ISR count for the high watermark (KIP-497). A replaced leader therefore commits
+//! nothing: its successor no longer fetches from it, and the controller refuses its proposals.
 
 use std::ops::RangeInclusive;
 use std::sync::Arc;
@@ -112,8 +112,8 @@ impl Leadership {
         matches!(self.role, Role::Following { .. }) && self.state.leader_epoch == epoch
     }
 
-    /// Whether a client that takes this node for the leader probably has newer metadata. The clients
-    /// of a former leader have older metadata instead.
+    /// Whether a client that takes this node for the leader probably has newer metadata. The
+    /// clients of a former leader have older metadata instead.
     pub(super) fn may_have_been_elected(&self) -> bool {
         matches!(self.role, Role::Following { is_predecessor, .. } if !is_predecessor)
             && self.state.isr.contains(&self.local_node)
@@ -151,8 +151,8 @@ impl Leadership {
         }
     }
 
-    /// Whether the previous leader may have reported a greater high watermark (KIP-207). That includes
-    /// the previous process of an only replica, until the recovered records are flushed.
+    /// Whether the previous leader may have reported a greater high watermark (KIP-207). That
+    /// includes the previous process of an only replica, until the recovered records are flushed.
     pub(super) fn is_high_watermark_behind(&self) -> bool {
         let is_behind = |it: &Leading| self.high_watermark < it.epoch_start_offset;
         self.leading().is_some_and(is_behind)
@@ -165,8 +165,8 @@ impl Leadership {
         Ok(alive.fold(log_start_offset, |low, it| low.min(it.log_start_offset)))
     }
 
-    /// The smallest log start offset of the replicas that can succeed the leader in `epoch`. With too
-    /// few in sync, others can be elected as well (KIP-966).
+    /// The smallest log start offset of the replicas that can succeed the leader in `epoch`. With
+    /// too few in sync, others can be elected as well (KIP-966).
     pub(super) fn log_start_of_isr(
         &self,
         log_start_offset: i64,
@@ -341,8 +341,8 @@ impl Leadership {
         })
     }
 
-    /// Lets the requests of a session repeat a fetch at the log end. Returns false unless that fetch
-    /// is the recorded position of its follower.
+    /// Lets the requests of a session repeat a fetch at the log end. Returns false unless that
+    /// fetch is the recorded position of its follower.
     pub(super) fn park_follower(&mut self, fetch: &FollowerFetch, parking: &Parking) -> bool {
         let Role::Leading(leading) = &mut self.role else {
             return false;

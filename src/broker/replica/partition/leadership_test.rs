@@ -382,7 +382,8 @@ impl Story {
         chosen.map(|id| id.0)
     }
 
-    /// Whether a consumer with and without records to read is referred at once, later, or not at all.
+    /// Whether a consumer with and without records to read is referred at once, later, or not at
+    /// all.
     fn referrals(&self) -> [Option<bool>; 2] {
         [true, false].map(|has_records| {
             let referral = self.leadership.referral(has_records, self.now);

@@ -1,5 +1,5 @@
-//! Finds batches, aborted transactions and timestamps in the log. A lookup uses the blocking pool only
-//! if it needs the disk.
+//! Finds batches, aborted transactions and timestamps in the log. A lookup uses the blocking pool
+//! only if it needs the disk.
 
 use std::sync::Arc;
 use std::time::Instant;

@@ -1,8 +1,9 @@
 //! Partitions that the requests of a fetch session skip, because a read would return nothing.
 //!
-//! The next change of a parked partition ends its parking, and the session then reads it again. Until
-//! that change, each request of a follower's session counts as a fetch at the log end. The leader
-//! takes the time of these fetches from the session, so that a request need not visit the partition.
+//! The next change of a parked partition ends its parking, and the session then reads it again.
+//! Until that change, each request of a follower's session counts as a fetch at the log end. The
+//! leader takes the time of these fetches from the session, so that a request need not visit the
+//! partition.
 
 use std::sync::{Arc, OnceLock};
 use std::task::Wake;

@@ -99,10 +99,11 @@ pub struct Partition {
     /// The log directory that the metadata names for this replica.
     assigned_dir: Mutex<Option<DirectoryId>>,
     is_eligible_copy: AtomicBool,
-    /// Held during a change of the role, a truncation, the start of a move and the removal. This lock is
-    /// taken before that of `current_move`.
+    /// Held during a change of the role, a truncation, the start of a move and the removal. This
+    /// lock is taken before that of `current_move`.
     pub(crate) transition: Mutex<()>,
-    /// The newest leader epoch in the metadata, if a hanging disk has delayed the change of the role.
+    /// The newest leader epoch in the metadata, if a hanging disk has delayed the change of the
+    /// role.
     announced_epoch: AtomicI32,
     pub(crate) hold: Hold,
     /// Whether this replica has been in the ISR of a leader since the start of the process.

@@ -1,7 +1,7 @@
 //! Reads and searches of a partition whose oldest records are only in remote storage.
 //!
-//! A read never waits for the store. It finds its records in the cache, or starts their download and
-//! fails with `Pending`; the end of the download wakes the waiters of the partition.
+//! A read never waits for the store. It finds its records in the cache, or starts their download
+//! and fails with `Pending`; the end of the download wakes the waiters of the partition.
 
 use std::ops::{Range, RangeInclusive};
 use std::sync::Arc;
@@ -100,8 +100,8 @@ impl Partition {
         }
     }
 
-    /// Runs a lookup in the source of `offset`. A fault of the cache takes no directory offline: the
-    /// records are downloaded again.
+    /// Runs a lookup in the source of `offset`. A fault of the cache takes no directory offline:
+    /// the records are downloaded again.
     async fn read_source<T: Send + 'static>(
         &self,
         source: RecordSource,
@@ -158,7 +158,8 @@ impl Partition {
         self.read_source(source, locate).await
     }
 
-    /// [`LogReader::count_records`] for the whole log. Fails if a download takes longer than `patience`.
+    /// [`LogReader::count_records`] for the whole log. Fails if a download takes longer than
+    /// `patience`.
     pub async fn count_records(
         self: &Arc<Self>,
         offsets: Range<i64>,

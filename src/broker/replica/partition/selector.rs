@@ -15,8 +15,8 @@ pub(super) fn select(
     offset: i64,
     now: Instant,
 ) -> Option<NodeId> {
-    // A follower of an idle partition stays in the ISR without fetching. It refers consumers back to
-    // the leader after `lag_max`, so it is passed over before that.
+    // A follower of an idle partition stays in the ISR without fetching. It refers consumers back
+    // to the leader after `lag_max`, so it is passed over before that.
     let silence_max = state.limits.lag_max / 2;
     let candidates = followers.iter().filter(|it| {
         nearby.contains(&it.id)

@@ -158,7 +158,8 @@ impl Partition {
         Ok(())
     }
 
-    /// Lets the log begin with its local segments if its topic is no longer tiered. Blocks on disk I/O.
+    /// Lets the log begin with its local segments if its topic is no longer tiered. Blocks on disk
+    /// I/O.
     pub(crate) fn end_tiering(&self) {
         if !self.reader().has_remote_part() || self.reader().config().tiering.is_some() {
             return;

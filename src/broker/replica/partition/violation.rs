@@ -11,8 +11,9 @@ use barnabas_base::logging::error;
 const LOGGER: &str = "barnabas::replica::partition::violation";
 
 impl Partition {
-    /// Refuses all requests from now on, and returns the fault for the current one. The caller may hold
-    /// any lock of the partition: the maintenance wakes waiting requests and withdraws the replica.
+    /// Refuses all requests from now on, and returns the fault for the current one. The caller may
+    /// hold any lock of the partition: the maintenance wakes waiting requests and withdraws the
+    /// replica.
     #[cold]
     pub fn stop(&self, violation: Violation) -> PartitionFault {
         self.is_offline.store(true, Ordering::Release);

@@ -48,7 +48,8 @@ impl WaitList {
         self.insert(Waiter::Always(waker))
     }
 
-    /// Registers `waker` for the next change only, so that a forgotten one costs later changes nothing.
+    /// Registers `waker` for the next change only, so that a forgotten one costs later changes
+    /// nothing.
     pub(crate) fn register_once(self: &Arc<Self>, waker: Waker) -> WaitRegistration {
         self.insert(Waiter::Once(waker))
     }

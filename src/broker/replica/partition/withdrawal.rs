@@ -1,6 +1,6 @@
-//! Takes a replica that cannot write out of the ISR at once, although its log directory stays online.
-//! Otherwise a leader with a full or stuck disk would keep its partition unwritable, and a follower
-//! would delay every commit for `replica.lag.time.max.ms`.
+//! Takes a replica that cannot write out of the ISR at once, although its log directory stays
+//! online. Otherwise a leader with a full or stuck disk would keep its partition unwritable, and a
+//! follower would delay every commit for `replica.lag.time.max.ms`.
 //!
 //! The replica reports its directory as lost (KIP-858), upon which the controller removes it from
 //! the ISR and elects another leader. When the metadata shows that, the replica reports its real
@@ -23,8 +23,9 @@ pub(crate) struct Withdrawal {
     is_permanent: bool,
     /// Whether the disk is stuck, and the other replicas do better without this one.
     pub(crate) is_stuck: bool,
-    /// Whether the real directory has to be reported a second time. The other replicas may have failed,
-    /// and a controller does not elect a replica in the same step in which its directory returns.
+    /// Whether the real directory has to be reported a second time. The other replicas may have
+    /// failed, and a controller does not elect a replica in the same step in which its directory
+    /// returns.
     pub(crate) needs_election: bool,
     next_handover: Option<Instant>,
 }

@@ -2,7 +2,8 @@
 
 use barnabas_base::NodeId;
 
-/// The value of `leader.replication.throttled.replicas` or `follower.replication.throttled.replicas`.
+/// The value of `leader.replication.throttled.replicas` or
+/// `follower.replication.throttled.replicas`.
 #[derive(Clone, Debug)]
 pub(crate) enum ThrottledReplicas {
     All,

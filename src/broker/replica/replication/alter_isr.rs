@@ -1,5 +1,5 @@
-//! Finds followers that lag, and sends the proposed ISR changes of all partitions to the controller,
-//! with one AlterPartition request at a time (AlterPartitionManager).
+//! Finds followers that lag, and sends the proposed ISR changes of all partitions to the
+//! controller, with one AlterPartition request at a time (AlterPartitionManager).
 
 use std::collections::BTreeMap;
 use std::sync::atomic::Ordering;
@@ -28,7 +28,8 @@ const PROPOSALS_MAX: usize = 5000;
 const LAG_CHECK_INTERVAL_MAX_MS: i64 = 3000;
 
 impl ReplicaManager {
-    /// Checks the followers that may lag at least twice in `replica.lag.time.max.ms`, while there are any.
+    /// Checks the followers that may lag at least twice in `replica.lag.time.max.ms`, while there
+    /// are any.
     pub(super) async fn check_lag_periodically(&self) {
         let lag_max_ms = self.options.startup_config().replica_lag_time_max_ms;
 

@@ -1,5 +1,5 @@
-//! The partitions of one fetcher. The assignment remembers which of them have changed, so that a change
-//! costs the fetcher only those.
+//! The partitions of one fetcher. The assignment remembers which of them have changed, so that a
+//! change costs the fetcher only those.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

@@ -1,13 +1,13 @@
 //! The task that copies partitions from one leader (ReplicaFetcherThread).
 //!
-//! A request costs only the *unsettled* partitions: those that are new, have just had a result, have
-//! failed, or are catching up. All others stay in the fetch session as they are.
+//! A request costs only the *unsettled* partitions: those that are new, have just had a result,
+//! have failed, or are catching up. All others stay in the fetch session as they are.
 //!
-//! A leader holds a fetch until it has records. If a partition is added meanwhile, the fetcher does not
-//! wait for that, because producers of that partition are waiting. It sets the request aside (see
-//! `leader_link`), or abandons it with its connection and session. It also abandons a request if the
-//! throttle changes for which the request omits a partition. Only waits for the leader are cancelled,
-//! never an operation on a log.
+//! A leader holds a fetch until it has records. If a partition is added meanwhile, the fetcher does
+//! not wait for that, because producers of that partition are waiting. It sets the request aside
+//! (see `leader_link`), or abandons it with its connection and session. It also abandons a request
+//! if the throttle changes for which the request omits a partition. Only waits for the leader are
+//! cancelled, never an operation on a log.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Display;
@@ -96,7 +96,8 @@ struct Followed {
     first_fetched_offset: i64,
     state: FetchState,
     throttle: FollowerThrottle,
-    /// The responses of the fetcher, while they count as contact with the leader for this partition.
+    /// The responses of the fetcher, while they count as contact with the leader for this
+    /// partition.
     shared_responses: Option<Arc<ResponseTime>>,
 }
 
@@ -108,7 +109,8 @@ impl Followed {
             && self.throttle.keeps_pace(self.position.log_end_offset)
     }
 
-    /// Stores in the partition whether its leader serves it, which decides about reads of consumers.
+    /// Stores in the partition whether its leader serves it, which decides about reads of
+    /// consumers.
     fn share_responses(&mut self, responses: Option<&Arc<ResponseTime>>) {
         let epoch = self.position.leader_epoch;
         let is_served = responses.is_some();
@@ -249,8 +251,8 @@ impl Fetcher {
         }
     }
 
-    /// Decides which unsettled partitions are in the next request. Returns the time after which others
-    /// must be added.
+    /// Decides which unsettled partitions are in the next request. Returns the time after which
+    /// others must be added.
     fn update_session(&mut self, now: Instant) -> Duration {
         let mut wait_max = Duration::MAX;
         let mut waiting = Vec::new();

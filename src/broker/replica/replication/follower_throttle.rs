@@ -1,8 +1,9 @@
 //! The follower's side of a replication quota (RemoteLeaderEndPoint.shouldFollowerThrottle).
 //! Decisions without I/O.
 //!
-//! A request omits the throttled partitions that are out of sync, except for those whose turn it is.
-//! A turn has as few partitions as can use the grant, since each of them may return a partial batch.
+//! A request omits the throttled partitions that are out of sync, except for those whose turn it
+//! is. A turn has as few partitions as can use the grant, since each of them may return a partial
+//! batch.
 
 use std::time::{Duration, Instant};
 
@@ -10,7 +11,8 @@ use crate::changed_partitions::PartitionKey;
 use barnabas_protocol::follower_fetch::{FetchSettings, FetchedRecords};
 use barnabas_protocol::records::any_batch::AnyBatches;
 
-/// A leader cuts the last batch at the size limit. A limit of several batches keeps this waste small.
+/// A leader cuts the last batch at the size limit. A limit of several batches keeps this waste
+/// small.
 const BATCHES_MIN: usize = 4;
 
 /// How the quota treats a partition in the current request.

@@ -1,7 +1,9 @@
-//! Holds back a leader of a tiered partition whose log may end before the records in remote storage.
+//! Holds back a leader of a tiered partition whose log may end before the records in remote
+//! storage.
 //!
-//! Those records were committed, so their offsets must not be given out again. A held leader answers
-//! every request as if it did not lead yet, until tiered storage has continued or released its log.
+//! Those records were committed, so their offsets must not be given out again. A held leader
+//! answers every request as if it did not lead yet, until tiered storage has continued or released
+//! its log.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicI32, Ordering};
@@ -85,8 +87,9 @@ impl Partition {
         is_held
     }
 
-    /// Whether the log may have got only markers since a rebuild of the quorum. An earlier leader may then
-    /// have continued behind adopted segments, and failed before this replica has followed it.
+    /// Whether the log may have got only markers since a rebuild of the quorum. An earlier leader
+    /// may then have continued behind adopted segments, and failed before this replica has followed
+    /// it.
     fn may_be_restored(&self, epoch: LeaderEpoch) -> bool {
         let log = self.reader();
         let offset = (log.log_end_offset() - MARKERS_MAX - 1).max(log.log_start_offset());
@@ -189,7 +192,8 @@ impl ReplicaManager {
                 Err(_) => return Err(PartitionFault::NotLeader),
             }
             held.write_locked(|mut log| {
-                // On a full disk, the log is empty at its start, and the next attempt goes on from there.
+                // On a full disk, the log is empty at its start, and the next attempt goes on from
+                // there.
                 if held.held_epoch() != Some(leader_epoch) || log.log_end_offset() < end {
                     return Err(PartitionFault::NotLeader);
                 }

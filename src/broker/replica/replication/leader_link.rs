@@ -1,10 +1,10 @@
 //! The connections and fetch sessions of a fetcher with its leader.
 //!
-//! A leader holds a fetch until it has records, but the producers of a new partition cannot wait for
-//! that. A request without a response ends its session, and a new session costs all partitions. The
-//! held request is therefore *set aside*: it keeps its connection and its session, while the new
-//! partitions are fetched on another connection without a session. They join the session as soon as
-//! the held request returns.
+//! A leader holds a fetch until it has records, but the producers of a new partition cannot wait
+//! for that. A request without a response ends its session, and a new session costs all partitions.
+//! The held request is therefore *set aside*: it keeps its connection and its session, while the
+//! new partitions are fetched on another connection without a session. They join the session as
+//! soon as the held request returns.
 
 use std::future::pending;
 use std::sync::Arc;

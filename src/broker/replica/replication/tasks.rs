@@ -1,5 +1,6 @@
 //! Starts the tasks of replication, and assigns each partition that this node follows to a fetcher
-//! for its leader (ReplicaFetcherManager). Each log directory has its own fetchers, since its disk may hang.
+//! for its leader (ReplicaFetcherManager). Each log directory has its own fetchers, since its disk
+//! may hang.
 
 use std::collections::{BTreeMap, HashSet};
 use std::sync::Arc;
@@ -64,8 +65,8 @@ struct Fetchers {
     connector: NodeConnector,
     tasks: Tasks,
     running: BTreeMap<FetcherId, watch::Sender<FetcherAssignment>>,
-    /// The brokers and `num.replica.fetchers` at the last assignment. While they stay the same, only
-    /// a change of a partition moves it to another fetcher.
+    /// The brokers and `num.replica.fetchers` at the last assignment. While they stay the same,
+    /// only a change of a partition moves it to another fetcher.
     basis: Option<(Brokers, i32)>,
 }
 
@@ -125,8 +126,8 @@ impl Fetchers {
         }
     }
 
-    /// The partitions to fetch, by their leader and the index of their fetcher. `among` is `None` for
-    /// all partitions of this node.
+    /// The partitions to fetch, by their leader and the index of their fetcher. `among` is `None`
+    /// for all partitions of this node.
     fn followed_partitions(
         &self,
         image: &MetadataImage,

@@ -1,4 +1,5 @@
-//! Limits how long the appends of a fetcher keep its worker, which connections and other disks share.
+//! Limits how long the appends of a fetcher keep its worker, which connections and other disks
+//! share.
 
 use std::time::{Duration, Instant};
 

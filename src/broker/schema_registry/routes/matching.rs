@@ -16,10 +16,11 @@ pub(super) const HAS_ALL_OPTIONS: &str = "hasAllOptions";
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Match {
     Equal,
-    /// It is what Confluent's registry stores of this descriptor. A registration needs no new version.
+    /// It is what Confluent's registry stores of this descriptor. A registration needs no new
+    /// version.
     Abridged,
-    /// A serializer can use its id. It has options that the serializer drops, or Java's readers get an
-    /// error for a record whose type is a nested message after a map.
+    /// A serializer can use its id. It has options that the serializer drops, or Java's readers get
+    /// an error for a record whose type is a nested message after a map.
     Usable,
     /// Readers would take one nested message for another.
     Misleading,

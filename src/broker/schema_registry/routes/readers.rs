@@ -1,5 +1,5 @@
-//! Whoever may read records must be able to decode them. A caller may therefore read a single version of
-//! a subject that it may not see, unless an ACL denies that:
+//! Whoever may read records must be able to decode them. A caller may therefore read a single
+//! version of a subject that it may not see, unless an ACL denies that:
 //!
 //! - if it may read the topic after which the subject is named, as `TOPIC-RECORD`;
 //! - if a version that it may read refers to that one. Nobody can arrange that for itself, since a
@@ -16,7 +16,8 @@ use barnabas_security::authorizer::Denial;
 /// A version with its subject.
 pub(super) type Named<'a> = (&'a str, &'a Version);
 
-/// Returns the version that lets the caller read one of these: that one itself, or one that needs it.
+/// Returns the version that lets the caller read one of these: that one itself, or one that needs
+/// it.
 pub(super) fn readable_through<'a>(
     call: &Call<'a>,
     versions: impl Iterator<Item = Named<'a>>,

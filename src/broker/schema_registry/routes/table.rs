@@ -62,7 +62,8 @@ pub(crate) fn without_state(request: &Request, cluster_id: &str) -> Option<Resul
     })
 }
 
-/// Whether a request reads one schema that it names exactly. No later registration changes its success.
+/// Whether a request reads one schema that it names exactly. No later registration changes its
+/// success.
 pub(crate) fn names_one_schema(request: &Request) -> bool {
     let (path, _) = split(request);
     match (

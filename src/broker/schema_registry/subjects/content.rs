@@ -1,4 +1,5 @@
-//! A schema with all that belongs to its identity. Equal contents have the same id in every subject.
+//! A schema with all that belongs to its identity. Equal contents have the same id in every
+//! subject.
 
 use std::sync::OnceLock;
 
@@ -29,8 +30,8 @@ pub(crate) struct Content {
     pub annotations: Annotations,
     pub guid: Hash,
     pub fingerprint: u64,
-    /// The hashes of the text as it is printed here; `None` if it cannot be parsed. A schema is parsed
-    /// only when it is a candidate for a request, so that loading is quick.
+    /// The hashes of the text as it is printed here; `None` if it cannot be parsed. A schema is
+    /// parsed only when it is a candidate for a request, so that loading is quick.
     pub printed: OnceLock<Option<Printed>>,
 }
 

@@ -136,7 +136,8 @@ fn size_of_record(record: &Record) -> usize {
 /// The offset of an excerpt, and the number of its arrival.
 type Position = (i64, u64);
 
-/// The excerpts of one topic. The oldest go first, so a deletion outlasts the schemas that it removes.
+/// The excerpts of one topic. The oldest go first, so a deletion outlasts the schemas that it
+/// removes.
 #[derive(Default)]
 pub(crate) struct KeptExcerpts {
     topic: Option<TopicId>,

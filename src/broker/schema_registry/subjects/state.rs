@@ -27,7 +27,8 @@ pub(crate) struct Version {
     pub id: i32,
     pub content: Arc<Content>,
     pub is_deleted: bool,
-    /// The members of its record that are not used here. They stay when the record is written again.
+    /// The members of its record that are not used here. They stay when the record is written
+    /// again.
     pub other_fields: Vec<(String, Json)>,
 }
 

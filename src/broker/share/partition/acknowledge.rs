@@ -114,7 +114,8 @@ impl SharePartition {
         self.window.change_parts(&parts, |entry, kind| {
             tally.records[*kind as usize] += entry.len().unsigned_abs();
             let Some(lock) = &mut entry.lock else {
-                // The records are deleted. Another leader may still have them, until that is stored.
+                // The records are deleted. Another leader may still have them, until that is
+                // stored.
                 tally.needs_write |= !entry.is_stored();
                 return;
             };

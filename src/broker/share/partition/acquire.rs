@@ -1,5 +1,5 @@
-//! Hands out records: the lowest available offsets first, and new ones as far as the window of locks
-//! reaches (SharePartition.acquire).
+//! Hands out records: the lowest available offsets first, and new ones as far as the window of
+//! locks reaches (SharePartition.acquire).
 
 use std::ops::Range;
 use std::sync::Arc;

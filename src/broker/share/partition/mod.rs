@@ -1,5 +1,6 @@
-//! A share partition: which records of a partition one share group has got, and what became of them.
-//! It does no I/O; its owner passes in the time, the batches of the log and the results of writes.
+//! A share partition: which records of a partition one share group has got, and what became of
+//! them. It does no I/O; its owner passes in the time, the batches of the log and the results of
+//! writes.
 //!
 //! | from | event | to |
 //! |---|---|---|

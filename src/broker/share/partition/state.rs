@@ -10,7 +10,8 @@ use super::window::{Entry, State, Window};
 use barnabas_coordinator::dead_letters::{Cause, DeadRange};
 use barnabas_coordinator::share_settings::ShareSettings;
 
-/// The most ranges that are remembered after their lock ran out. The oldest ones are forgotten first.
+/// The most ranges that are remembered after their lock ran out. The oldest ones are forgotten
+/// first.
 pub(super) const LOST_LOCKS_MAX: usize = 256;
 
 /// The delivery state of one partition for one group.

@@ -1,5 +1,5 @@
-//! Loads a share partition from its stored state, and collects its changes for the share coordinator.
-//! The owner has at most one write under way.
+//! Loads a share partition from its stored state, and collects its changes for the share
+//! coordinator. The owner has at most one write under way.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -114,8 +114,8 @@ impl SharePartition {
         self.window.advance_start();
     }
 
-    /// Returns the records of a failed write to their members, which get an error. The other changes
-    /// wait for the next write. The write may have been stored nevertheless.
+    /// Returns the records of a failed write to their members, which get an error. The other
+    /// changes wait for the next write. The write may have been stored nevertheless.
     pub(crate) fn roll_back_write(&mut self) {
         // An entry that still has its lock was changed by an acknowledgement. One without a lock
         // was changed by the broker, for example at the end of a lock, and nobody else would repeat

@@ -1,5 +1,5 @@
-//! The offsets from the start offset of a share partition to the highest one that it has handed out,
-//! as ranges whose records have the same state.
+//! The offsets from the start offset of a share partition to the highest one that it has handed
+//! out, as ranges whose records have the same state.
 
 use std::ops::Range;
 use std::sync::Arc;

@@ -1,7 +1,7 @@
 //! The file of a shared memory, in a directory to which every user can write.
 //!
-//! So a file counts only if it belongs to the user of this process, and a new one is never opened under
-//! a name that someone else could have prepared. Its process locks it. A node that is never
+//! So a file counts only if it belongs to the user of this process, and a new one is never opened
+//! under a name that someone else could have prepared. Its process locks it. A node that is never
 //! started again leaves its file behind, so a start removes the oldest ones once there are many.
 
 use std::fs::{self, File, OpenOptions};

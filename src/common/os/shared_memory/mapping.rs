@@ -23,8 +23,8 @@ unsafe impl Send for Mapping {}
 unsafe impl Sync for Mapping {}
 
 impl Mapping {
-    /// Maps the page at an offset. It must have been written, because the first access to a page for which
-    /// the file system has no room would end the process with SIGBUS.
+    /// Maps the page at an offset. It must have been written, because the first access to a page
+    /// for which the file system has no room would end the process with SIGBUS.
     pub(super) fn new(file: &File, offset: u64) -> io::Result<Self> {
         let offset = libc::off_t::try_from(offset).map_err(io::Error::other)?;
         let bytes = page_bytes();
@@ -48,8 +48,8 @@ impl Mapping {
     }
 
     pub(super) fn words(&self) -> &[AtomicU64] {
-        // SAFETY: the page is aligned, and stays mapped as long as `self`. Any bits are a valid atomic,
-        // which others may change at any time.
+        // SAFETY: the page is aligned, and stays mapped as long as `self`. Any bits are a valid
+        // atomic, which others may change at any time.
         unsafe { &*self.0 }
     }
 }

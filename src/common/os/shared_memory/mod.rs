@@ -1,7 +1,8 @@
 //! Memory that outlives its process, but not the kernel, and never reaches a disk.
 //!
-//! A process writes to it without a system call, and its successor reads what it has left. On Linux that is
-//! a file in `/dev/shm`. The nodes of `barnabas dev` and of simulations leave theirs in their common process.
+//! A process writes to it without a system call, and its successor reads what it has left. On Linux
+//! that is a file in `/dev/shm`. The nodes of `barnabas dev` and of simulations leave theirs in
+//! their common process.
 //!
 //! - `file`: the files in `/dev/shm`
 //! - `mapping`: a mapped page of such a file
@@ -51,8 +52,8 @@ enum PageKind {
 }
 
 impl SharedMemory {
-    /// Replaces the memory of an earlier process with the same identity by an empty one, and returns
-    /// that together with the earlier words, if there are any.
+    /// Replaces the memory of an earlier process with the same identity by an empty one, and
+    /// returns that together with the earlier words, if there are any.
     pub fn replace(identity: &str) -> io::Result<(Self, Vec<u64>)> {
         let name = XxHash3_64::oneshot(identity.as_bytes());
         let Some(store) = HeapStore::of_this_node() else {

@@ -1,5 +1,5 @@
-//! Replaces getrandom(3) in the test program. The standard library takes the keys of a thread's hash
-//! maps from this function, and tokio derives its random numbers from those keys.
+//! Replaces getrandom(3) in the test program. The standard library takes the keys of a thread's
+//! hash maps from this function, and tokio derives its random numbers from those keys.
 #![expect(unsafe_code, reason = "hash maps cannot be seeded in any other way")]
 
 /// # Safety

@@ -28,7 +28,8 @@ pub(crate) fn boot_id() -> Option<String> {
     Some(format!("{}-{}", host.id, host.boots.get()))
 }
 
-/// The memory that the current host keeps until it loses power; `None` outside of simulated processes.
+/// The memory that the current host keeps until it loses power; `None` outside of simulated
+/// processes.
 pub(crate) fn shared_memory() -> Option<HeapStore> {
     Some(Process::current()?.host.shared_memory.borrow().clone())
 }

@@ -1,8 +1,8 @@
 //! TCP between simulated hosts.
 //!
 //! Each socket has a task that delivers its packets in order. A lost packet is sent again after a
-//! growing timeout and holds back the later ones. A socket accepts only as many bytes as its send buffer
-//! has room for; receive buffers have no limit.
+//! growing timeout and holds back the later ones. A socket accepts only as many bytes as its send
+//! buffer has room for; receive buffers have no limit.
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};

@@ -44,7 +44,8 @@ struct Cachestat {
     recently_evicted: u64,
 }
 
-/// The flags of a send. MSG_MORE lets the kernel wait for more data before it sends the last packet.
+/// The flags of a send. MSG_MORE lets the kernel wait for more data before it sends the last
+/// packet.
 #[inline]
 pub(crate) fn send_flags(more_follows: bool) -> c_int {
     let more = if more_follows { libc::MSG_MORE } else { 0 };

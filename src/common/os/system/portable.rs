@@ -37,8 +37,8 @@ pub(crate) fn send_file(
     }
 }
 
-/// Closes the socket, which frees its port. On macOS, a second socket can bind the same address only
-/// with SO_REUSEPORT, and that option would let two nodes listen on one port.
+/// Closes the socket, which frees its port. On macOS, a second socket can bind the same address
+/// only with SO_REUSEPORT, and that option would let two nodes listen on one port.
 pub(crate) fn hold_port(_bound: Socket) -> io::Result<Option<Socket>> {
     Ok(None)
 }

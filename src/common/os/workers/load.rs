@@ -1,7 +1,8 @@
 //! Decides whether the tasks of a node run on its first worker, or are spread over all workers.
 //!
-//! Under a light load, most of the CPU time of several threads goes into waking each other. One thread
-//! does the same work for less, and a request waits for it no longer than it would for a wake-up.
+//! Under a light load, most of the CPU time of several threads goes into waking each other. One
+//! thread does the same work for less, and a request waits for it no longer than it would for a
+//! wake-up.
 //!
 //! Workers report their load while they run tasks, so an idle node needs no timer for this.
 
@@ -90,7 +91,8 @@ mod tests {
     }
 
     impl Story {
-        /// Each worker spends these percentages of `time`. Returns whether the tasks are then spread.
+        /// Each worker spends these percentages of `time`. Returns whether the tasks are then
+        /// spread.
         fn works(&mut self, time: Duration, workers: u32, [cpu, busy]: [u32; 2]) -> bool {
             let end = self.times.now + time;
             while self.times.now < end {

@@ -1,10 +1,11 @@
 //! Polls a task, or moves it to the worker that should run it.
 //!
-//! Each task belongs to one worker, but under a light load the first worker runs them all (see `load`).
-//! A task moves when it is woken next, so idle connections cost nothing.
+//! Each task belongs to one worker, but under a light load the first worker runs them all (see
+//! `load`). A task moves when it is woken next, so idle connections cost nothing.
 //!
-//! A new connection stays on its own worker at first. Many begin with a burst, such as a handshake or
-//! a backlog, and after a late move the kernel needs a good part of a second to balance its cores.
+//! A new connection stays on its own worker at first. Many begin with a burst, such as a handshake
+//! or a backlog, and after a late move the kernel needs a good part of a second to balance its
+//! cores.
 
 use std::cell::Cell;
 use std::sync::Weak;
