@@ -151,25 +151,25 @@ type ReadFile<'a> = &'a dyn Fn(&Path) -> Option<String>;
 /// The limits of all groups above that of the process apply too. In a container, the root is its
 /// group.
 fn of_control_groups(read: ReadFile<'_>) -> Option<u64> {
-    let limit_in = |line: &str| {
-        let (controllers, group) = line.split_once(':')?.1.split_once(":/")?;
-        let (root, file) = match controllers {
-            "" => ("/sys/fs/cgroup", "memory.max"),
-            "memory" => ("/sys/fs/cgroup/memory", "memory.limit_in_bytes"),
-            _ => return None,
-        };
-        let limit = |group| {
-            read(&Path::new(root).join(group).join(file))?
-                .trim()
-                .parse::<u64>()
-                .ok()
-        };
-        Path::new(group).ancestors().filter_map(limit).min()
-    };
     read("/proc/self/cgroup".as_ref())?
         .lines()
-        .filter_map(limit_in)
+        .filter_map(|line| of_hierarchy(line, read))
         .min()
+}
+
+/// The memory limit for one line of `/proc/self/cgroup`, which has the form `ID:CONTROLLERS:/GROUP`.
+fn of_hierarchy(line: &str, read: ReadFile<'_>) -> Option<u64> {
+    let (controllers, group) = line.split_once(':')?.1.split_once(":/")?;
+    let (root, file) = match controllers {
+        "" => ("/sys/fs/cgroup", "memory.max"),
+        "memory" => ("/sys/fs/cgroup/memory", "memory.limit_in_bytes"),
+        _ => return None,
+    };
+    let limit = |group| {
+        let text = read(&Path::new(root).join(group).join(file))?;
+        text.trim().parse::<u64>().ok()
+    };
+    Path::new(group).ancestors().filter_map(limit).min()
 }
 
 #[cfg(test)]

@@ -18,7 +18,7 @@ use barnabas_client::ControllerChannel;
 use barnabas_os::node_denial::NodeDenialLog;
 use barnabas_os::{clock, tasks};
 use barnabas_protocol::error::ErrorCode;
-use barnabas_replica::dirs::assignments::DirAssignmentReport;
+use barnabas_replica::dirs::assignments::{DirAssignment, DirAssignmentReport};
 use barnabas_replica::manager::ReplicaManager;
 
 const LOGGER: &str = "barnabas::server::assignments";
@@ -76,17 +76,17 @@ pub(super) fn report_directories(
 async fn assign_replicas(
     channel: &ControllerChannel,
     mut request: AssignReplicasToDirsRequest,
-    moved: &[(TopicId, i32, DirectoryId)],
+    moved: &[DirAssignment],
     denial: &NodeDenialLog,
 ) -> bool {
     let mut directories: BTreeMap<DirectoryId, BTreeMap<TopicId, Vec<PartitionData>>> =
         BTreeMap::new();
-    for (topic, index, directory) in moved {
-        let topics = directories.entry(*directory).or_default();
+    for replica in moved {
+        let topics = directories.entry(replica.dir).or_default();
         topics
-            .entry(*topic)
+            .entry(replica.topic_id)
             .or_default()
-            .push(PartitionData::default().with_partition_index(*index));
+            .push(PartitionData::default().with_partition_index(replica.index));
     }
     for (id, topics) in directories {
         let topics = topics.into_iter().map(|(id, partitions)| {

@@ -22,6 +22,7 @@ use super::cleaned_txns::{CleanedTxns, MarkerDecision};
 use super::filter::{self, BatchRetention, FilteredBatch, INFLATED_BYTES_MAX, RetainedBytes};
 use super::offset_map::OffsetMap;
 use super::upgrade;
+use crate::config::LogConfig;
 use crate::fault::{Fault, WithPath};
 use crate::log::{DeletedFiles, Log, parse_marker};
 use crate::producers::LastRecord;
@@ -115,28 +116,9 @@ impl LogReader {
         let config = self.config();
         let segments = self.segment_files();
         let (active, closed) = segments.split_last().expect("a log has a segment");
-        let wants_first = config.max_compaction_lag_ms != i64::MAX;
-        let describe = |(segment, next): (&Arc<Segment>, &Arc<Segment>)| {
-            let newest_ms = if config.min_compaction_lag_ms > 0 {
-                ages.aged(segment.largest_timestamp_ms()?, next.base_offset - 1)
-            } else {
-                -1
-            };
-            let is_dirty = cleaned_to.is_none_or(|offset| segment.base_offset >= offset);
-            let first = if wants_first && is_dirty {
-                segment.first_batch()?
-            } else {
-                None
-            };
-            Ok(ClosedSegment {
-                base_offset: segment.base_offset,
-                size: segment.size(),
-                newest_ms,
-                markers: segment.obsolete_markers.get().copied().unwrap_or_default(),
-                first_ms: first.map(|first| ages.aged(first.max_timestamp, first.base_offset)),
-            })
-        };
-        let closed = closed.iter().zip(&segments[1..]).map(describe);
+        let closed = closed.iter().zip(&segments[1..]).map(|(segment, next)| {
+            describe_segment(segment, next.base_offset, &config, cleaned_to, ages)
+        });
         let closed: Result<Vec<ClosedSegment>, Fault> = closed.collect();
         let compaction = CompactionConfig {
             min_ratio: config.min_cleanable_ratio,
@@ -153,6 +135,34 @@ impl LogReader {
         };
         Ok(cleanable::cleanable_range(&closed?, compaction, offsets))
     }
+}
+
+/// Describes a closed segment for `cleanable_range`. Reads only the timestamps that the options need.
+fn describe_segment(
+    segment: &Segment,
+    next_offset: i64,
+    config: &LogConfig,
+    cleaned_to: Option<i64>,
+    ages: &RecordAges,
+) -> Result<ClosedSegment, Fault> {
+    let newest_ms = if config.min_compaction_lag_ms > 0 {
+        ages.aged(segment.largest_timestamp_ms()?, next_offset - 1)
+    } else {
+        -1
+    };
+    let is_dirty = cleaned_to.is_none_or(|offset| segment.base_offset >= offset);
+    let first = if is_dirty && config.max_compaction_lag_ms != i64::MAX {
+        segment.first_batch()?
+    } else {
+        None
+    };
+    Ok(ClosedSegment {
+        base_offset: segment.base_offset,
+        size: segment.size(),
+        newest_ms,
+        markers: segment.obsolete_markers.get().copied().unwrap_or_default(),
+        first_ms: first.map(|first| ages.aged(first.max_timestamp, first.base_offset)),
+    })
 }
 
 /// Compacts the part of a log that `job` names. Blocks on disk I/O.

@@ -99,6 +99,13 @@ pub struct LoadResult {
     pub failed: Vec<FailedDir>,
 }
 
+/// The state that the threads share which load one log directory.
+struct DirLoad {
+    queue: Mutex<VecDeque<PartitionDir>>,
+    duplicates: Mutex<Vec<LogHandle>>,
+    first_fault: Mutex<Option<Fault>>,
+}
+
 impl LogDirs {
     /// Opens all log directories and returns those that failed.
     pub fn open(
@@ -218,31 +225,43 @@ impl LogDirs {
         options: &LoadOptions<'_>,
         counts: &Mutex<LogCounts>,
     ) -> Result<Vec<LogHandle>, Fault> {
-        let queue = Mutex::new(partition_dirs);
-        let duplicates = Mutex::new(Vec::new());
-        let first_fault = Mutex::new(None);
-        let work = || {
-            while first_fault.lock().is_none() {
-                let Some(partition_dir) = queue.lock().pop_front() else {
-                    break;
-                };
-                match self.load_log(dir, &partition_dir, options) {
-                    Ok(duplicate) => duplicates.lock().extend(duplicate),
-                    Err(fault) => {
-                        first_fault.lock().get_or_insert(fault);
-                    }
-                }
-                let mut counts = counts.lock();
-                counts.done = counts.done + 1;
-                counts.left = counts.left - 1;
-                (options.log_counts)(*counts);
-            }
+        let load = DirLoad {
+            queue: Mutex::new(partition_dirs),
+            duplicates: Mutex::default(),
+            first_fault: Mutex::default(),
         };
-        tasks::run_on_threads(options.threads_per_dir, work);
+        tasks::run_on_threads(options.threads_per_dir, || {
+            self.load_queued_logs(dir, &load, options, counts)
+        });
         // The other logs of a failed directory are not loaded.
-        counts.lock().left -= queue.into_inner().len();
-        let duplicates = duplicates.into_inner();
-        first_fault.into_inner().map_or(Ok(duplicates), Err)
+        counts.lock().left -= load.queue.into_inner().len();
+        let duplicates = load.duplicates.into_inner();
+        load.first_fault.into_inner().map_or(Ok(duplicates), Err)
+    }
+
+    /// Opens logs until the queue is empty, or until any thread has met a fault of the directory.
+    fn load_queued_logs(
+        &self,
+        dir: &Arc<LogDir>,
+        load: &DirLoad,
+        options: &LoadOptions<'_>,
+        counts: &Mutex<LogCounts>,
+    ) {
+        while load.first_fault.lock().is_none() {
+            let Some(partition_dir) = load.queue.lock().pop_front() else {
+                break;
+            };
+            match self.load_log(dir, &partition_dir, options) {
+                Ok(duplicate) => load.duplicates.lock().extend(duplicate),
+                Err(fault) => {
+                    load.first_fault.lock().get_or_insert(fault);
+                }
+            }
+            let mut counts = counts.lock();
+            counts.done += 1;
+            counts.left -= 1;
+            (options.log_counts)(*counts);
+        }
     }
 
     fn load_log(

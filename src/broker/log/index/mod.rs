@@ -66,7 +66,8 @@ impl<const N: usize> Neighbours<N> {
     /// Searches the part of an index with `len` entries that starts at `first_index`. Returns
     /// `None` if the wanted place may lie outside of it.
     fn within(
-        (first_index, entries): (usize, &[[u8; N]]),
+        first_index: usize,
+        entries: &[[u8; N]],
         len: usize,
         is_before: impl Fn(&[u8; N]) -> bool,
     ) -> Option<Self> {
@@ -238,8 +239,9 @@ impl<const N: usize> SparseIndex<N> {
         let window = self.window.lock();
         let len = self.len();
         let generation = window.generation;
-        let known = (window.first_index, &window.entries[..]);
-        if let Some(found) = Neighbours::within(known, len, &is_before) {
+        if let Some(found) =
+            Neighbours::within(window.first_index, &window.entries, len, &is_before)
+        {
             return Ok(found);
         }
         let window_end = window.first_index + window.entries.len();
@@ -247,16 +249,15 @@ impl<const N: usize> SparseIndex<N> {
         drop(window);
         let search_from = |first: usize, count: usize| {
             let entries = self.read_entries(first, len.min(first + count))?;
-            let found = Neighbours::within((first, &entries), len, &is_before);
-            let mut window = self.window.lock();
-
-            // A short index keeps no window. It is read with one system call anyway, and a node can
-            // have very many of them. Entries that were read before a truncation are not kept
-            // either.
-            if len > SEARCH_BLOCK_ENTRIES && window.generation == generation {
-                window.first_index = first;
-                window.entries = entries;
-            }
+            let found = Neighbours::within(first, &entries, len, &is_before);
+            self.keep_window(
+                SearchWindow {
+                    first_index: first,
+                    entries,
+                    generation,
+                },
+                len,
+            );
             Ok::<_, Fault>(found)
         };
 
@@ -288,6 +289,17 @@ impl<const N: usize> SparseIndex<N> {
             before: None,
             after: None,
         }))
+    }
+
+    /// Keeps entries that were just read for the next search. `len` is the length of the index.
+    fn keep_window(&self, new: SearchWindow<N>, len: usize) {
+        let mut window = self.window.lock();
+
+        // A short index keeps no window. It is read with one system call anyway, and a node can
+        // have very many of them. Entries that were read before a truncation are not kept either.
+        if len > SEARCH_BLOCK_ENTRIES && window.generation == new.generation {
+            *window = new;
+        }
     }
 
     /// The index entries from `low` up to, but not including, `high`.

@@ -102,17 +102,20 @@ impl ReplicaManager {
     fn check_transactions(&self, keys: HashSet<PartitionKey>) -> LateTransactions {
         let check = |key: PartitionKey| {
             let partition = self.partition(key.0, key.1)?;
-
-            // The flag is cleared before the log is looked at. An append that opens a transaction
-            // meanwhile either is seen below, or finds the flag cleared and queues the partition.
-            partition
-                .is_transaction_watched
-                .store(false, Ordering::SeqCst);
-            partition.check_leader(-1).ok()?;
-            partition.watch_open_transaction();
-            let late = self.late_transaction(&partition, clock::now() + LOCK_TIMEOUT)?;
+            let late = self.check_transaction_of(&partition)?;
             Some((key, (partition, late)))
         };
         keys.into_iter().filter_map(check).collect()
+    }
+
+    fn check_transaction_of(&self, partition: &Partition) -> Option<OpenTransaction> {
+        // The flag is cleared before the log is looked at. An append that opens a transaction
+        // meanwhile either is seen below, or finds the flag cleared and queues the partition.
+        partition
+            .is_transaction_watched
+            .store(false, Ordering::SeqCst);
+        partition.check_leader(-1).ok()?;
+        partition.watch_open_transaction();
+        self.late_transaction(partition, clock::now() + LOCK_TIMEOUT)
     }
 }

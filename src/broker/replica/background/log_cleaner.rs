@@ -11,12 +11,14 @@ use std::time::{Duration, Instant};
 use futures_util::future::BoxFuture;
 use parking_lot::Mutex;
 
+use super::dir_jobs::NextVisits;
 use crate::changed_partitions::{PartitionKey, WallClockMs};
 use crate::cleaner_stats::{CleanerStats, UncleanableLogs, as_percent, recopy_percent};
 use crate::manager::ReplicaManager;
 use crate::partition::config::duration_from_ms;
 use crate::partition::{FetchIsolation, Partition};
 use crate::throttler::Throttler;
+use barnabas_base::DirectoryId;
 use barnabas_base::logging::{debug, error, info};
 use barnabas_config::BrokerConfig;
 use barnabas_log::clean::cleanable::CleanableRange;
@@ -201,25 +203,7 @@ impl ReplicaManager {
         let turns = Arc::new(tokio::sync::Mutex::new(()));
         let job = |dir, keys| -> BoxFuture<'static, _> {
             let this = self.clone();
-            let tasks = tasks.clone();
-            let turns = turns.clone();
-            Box::pin(async move {
-                let Some(dir) = this.dirs.dir(dir) else {
-                    return Vec::new();
-                };
-
-                // If the disk of this directory hangs, its turn is given up so that the other
-                // directories are still compacted. The job itself cannot be cancelled, and is
-                // awaited without the turn.
-                let turn = turns.lock().await;
-                let mut cleaning = pin!(this.clean_partitions(keys, &tasks));
-                tokio::select! {
-                    biased;
-                    visits = &mut cleaning => return visits,
-                    () = dir.watch.wait_until(DiskWatch::is_hanging) => drop(turn),
-                }
-                cleaning.await
-            })
+            Box::pin(this.clean_dir_in_turn(dir, keys, turns.clone(), tasks.clone()))
         };
         let pause = || duration_from_ms(self.options.current().config.log_cleaner_backoff_ms);
         self.run_job_rounds(
@@ -231,13 +215,37 @@ impl ReplicaManager {
         .await;
     }
 
+    /// Waits until no other directory is being compacted, and compacts partitions of this one.
+    async fn clean_dir_in_turn(
+        self: Arc<Self>,
+        dir: DirectoryId,
+        keys: HashSet<PartitionKey>,
+        turns: Arc<tokio::sync::Mutex<()>>,
+        tasks: Tasks,
+    ) -> NextVisits {
+        let Some(dir) = self.dirs.dir(dir) else {
+            return Vec::new();
+        };
+
+        // If the disk of this directory hangs, its turn is given up so that the other directories
+        // are still compacted. The job itself cannot be cancelled, and is awaited without the turn.
+        let turn = turns.lock().await;
+        let mut cleaning = pin!(self.clean_partitions(keys, &tasks));
+        tokio::select! {
+            biased;
+            visits = &mut cleaning => return visits,
+            () = dir.watch.wait_until(DiskWatch::is_hanging) => drop(turn),
+        }
+        cleaning.await
+    }
+
     /// Compacts the partitions that need it. Returns the partitions to check again without a
     /// change, with the wall-clock time in milliseconds.
     async fn clean_partitions(
         self: &Arc<Self>,
         keys: HashSet<PartitionKey>,
         tasks: &Tasks,
-    ) -> Vec<(PartitionKey, WallClockMs)> {
+    ) -> NextVisits {
         let this = self.clone();
         let checked = tasks::spawn_blocking(move || this.candidates_and_next_checks(keys)).await;
         let (mut candidates, next) = checked.unwrap_or_default();
@@ -271,7 +279,7 @@ impl ReplicaManager {
     fn candidates_and_next_checks(
         &self,
         keys: HashSet<PartitionKey>,
-    ) -> (Vec<Candidate>, Vec<(PartitionKey, WallClockMs)>) {
+    ) -> (Vec<Candidate>, NextVisits) {
         let mut candidates = Vec::new();
         let mut next = Vec::new();
         for key in keys {

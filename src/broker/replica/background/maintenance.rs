@@ -9,7 +9,7 @@ use std::time::Instant;
 
 use futures_util::future::BoxFuture;
 
-use super::dir_jobs::DirJobs;
+use super::dir_jobs::{DirJobs, NextVisits};
 use crate::background_work::{DueWork, FailedOperation, PendingDeletion, RETRY_DELAY};
 use crate::dirs::failures::log_failed_dir;
 use crate::manager::ReplicaManager;
@@ -82,17 +82,7 @@ impl ReplicaManager {
     async fn run_maintenance(self: &Arc<Self>, tasks: &Tasks) {
         let mut rounds = CheckpointTimers::default();
         let mut jobs = DirJobs::default();
-        let job = |dir, work| -> BoxFuture<'static, _> {
-            let this = self.clone();
-            let tasks = tasks.clone();
-            let has_dirs = tasks::spawn_blocking(move || this.maintain_dir(dir, work));
-            Box::pin(async move {
-                if !has_dirs.await.unwrap_or(false) {
-                    tasks.stop();
-                }
-                Vec::new()
-            })
-        };
+        let job = |dir, work| self.start_maintenance_job(dir, work, tasks);
         loop {
             #[cfg(any(test, feature = "sim"))]
             barnabas_os::sim::process::wait_while_maintenance_hangs().await;
@@ -127,6 +117,25 @@ impl ReplicaManager {
                 self.divide_work(self.background.take_due_work(now), &mut jobs);
             }
         }
+    }
+
+    /// Starts the due work of one directory on the blocking pool. The returned future stops the
+    /// node if it no longer has the directories that it needs.
+    fn start_maintenance_job(
+        self: &Arc<Self>,
+        dir: DirectoryId,
+        work: Maintenance,
+        tasks: &Tasks,
+    ) -> BoxFuture<'static, NextVisits> {
+        let this = self.clone();
+        let tasks = tasks.clone();
+        let has_dirs = tasks::spawn_blocking(move || this.maintain_dir(dir, work));
+        Box::pin(async move {
+            if !has_dirs.await.unwrap_or(false) {
+                tasks.stop();
+            }
+            Vec::new()
+        })
     }
 
     fn divide_work(&self, due: DueWork, jobs: &mut DirJobs<Maintenance>) {

@@ -13,10 +13,18 @@ use barnabas_base::{DirectoryId, TopicId};
 use barnabas_metadata::image::brokers::{EMPTY, LOST};
 use barnabas_metadata::record::NO_LEADER;
 
+/// The log directory of one replica.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct DirAssignment {
+    pub topic_id: TopicId,
+    pub index: i32,
+    pub dir: DirectoryId,
+}
+
 /// The log directories of replicas and the failed log directories to report to the controller.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct DirAssignmentReport {
-    pub replicas: Vec<(TopicId, i32, DirectoryId)>,
+    pub replicas: Vec<DirAssignment>,
     /// All log directories that have failed.
     pub failed_dirs: Vec<DirectoryId>,
 }
@@ -59,33 +67,45 @@ impl ReplicaManager {
         // The lock is released first, because `dir_to_register` can wait for a move that is copying
         // its last records.
         drop(unreported);
-        let assignment = |key: PartitionKey| {
-            if self.lost_logs.lock().contains_key(&key) {
-                return Some((key.0, key.1, EMPTY));
-            }
-            let is_withdrawn = self.withdrawn_creations.lock().remove(&key);
-            let Some(partition) = self.partition(key.0, key.1) else {
-                return is_withdrawn.then_some((key.0, key.1, LOST));
-            };
-            let belongs_in = partition.dir_to_register();
-            let has_changed = partition.assigned_dir() != Some(belongs_in);
-            let needs_election = std::mem::take(&mut partition.withdrawal.lock().needs_election);
-            (has_changed || needs_election).then_some((key.0, key.1, belongs_in))
-        };
+        let assignments = keys.into_iter().filter_map(|(topic_id, index)| {
+            let dir = self.take_dir_to_report((topic_id, index))?;
+            Some(DirAssignment {
+                topic_id,
+                index,
+                dir,
+            })
+        });
         DirAssignmentReport {
-            replicas: keys.into_iter().filter_map(assignment).collect(),
+            replicas: assignments.collect(),
             failed_dirs: self.dirs().failed(),
         }
     }
 
+    /// Returns the directory to report for a replica, or `None` if the metadata already has it.
+    /// Clears the replica's pending withdrawal and its request for an election.
+    fn take_dir_to_report(&self, key: PartitionKey) -> Option<DirectoryId> {
+        if self.lost_logs.lock().contains_key(&key) {
+            return Some(EMPTY);
+        }
+        let is_withdrawn = self.withdrawn_creations.lock().remove(&key);
+        let Some(partition) = self.partition(key.0, key.1) else {
+            return is_withdrawn.then_some(LOST);
+        };
+        let belongs_in = partition.dir_to_register();
+        let has_changed = partition.assigned_dir() != Some(belongs_in);
+        let needs_election = std::mem::take(&mut partition.withdrawal.lock().needs_election);
+        (has_changed || needs_election).then_some(belongs_in)
+    }
+
     /// Queues replicas again after their report could not be sent.
-    pub fn requeue_dir_assignments(&self, replicas: &[(TopicId, i32, DirectoryId)]) {
-        let keys = replicas.iter().map(|(topic, index, _)| (*topic, *index));
-        for &(topic, index, dir) in replicas {
-            // Taking the report has cleared the withdrawals and the requests for an election, so
-            // they are restored along with the keys.
-            if dir == LOST && self.failed_creations.lock().contains(&(topic, index)) {
-                self.withdrawn_creations.lock().insert((topic, index));
+    pub fn requeue_dir_assignments(&self, replicas: &[DirAssignment]) {
+        let keys = replicas.iter().map(|it| (it.topic_id, it.index));
+
+        // Taking the report has cleared the withdrawals and the requests for an election, so they
+        // are restored along with the keys.
+        for (key, replica) in keys.clone().zip(replicas) {
+            if replica.dir == LOST && self.failed_creations.lock().contains(&key) {
+                self.withdrawn_creations.lock().insert(key);
             }
         }
         for partition in keys.clone().filter_map(|key| self.partition(key.0, key.1)) {

@@ -71,7 +71,7 @@ fn apply(manager: &ReplicaManager, image: &Arc<MetadataImage>) {
 
 pub(crate) fn reported(manager: &ReplicaManager) -> Option<DirectoryId> {
     let report = manager.take_dir_assignment_report(10);
-    report.replicas.first().map(|it| it.2)
+    report.replicas.first().map(|it| it.dir)
 }
 
 fn may_be_unfenced(manager: &ReplicaManager) -> bool {

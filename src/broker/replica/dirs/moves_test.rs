@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use super::assignments::DirAssignment;
 use crate::fault::{DirMoveFault, PartitionFault};
 use crate::manager::ReplicaManager;
 use crate::partition::Partition;
@@ -140,7 +141,7 @@ impl TestNode {
     /// Applies the reported log directory to the metadata.
     fn apply_reported_dir(&self) -> Option<DirectoryId> {
         let report = self.manager.take_dir_assignment_report(10);
-        let (_, _, id) = *report.replicas.first()?;
+        let id = report.replicas.first()?.dir;
         self.apply_partition_change(&image(id, self.epoch), 0);
         Some(id)
     }
@@ -310,7 +311,12 @@ fn a_new_partition_is_created_in_the_requested_directory() {
     let partition = node.manager.partition(TOPIC, 1).unwrap();
     assert_eq!(partition.dir().id(), node.id(1));
     let report = node.manager.take_dir_assignment_report(10);
-    assert_eq!(report.replicas, [(TOPIC, 1, node.id(1))]);
+    let expected = DirAssignment {
+        topic_id: TOPIC,
+        index: 1,
+        dir: node.id(1),
+    };
+    assert_eq!(report.replicas, [expected]);
     let long = TopicPartition::new("x".repeat(249), 0);
     let codes = node.manager.alter_replica_log_dirs(&[(long, node.path(1))]);
     assert_eq!(codes, [Err(DirMoveFault::NameTooLong)]);
@@ -372,10 +378,14 @@ fn only_partitions_in_a_failed_directory_go_offline() {
         .take_dir_offline(&to, Fault::Malformed { path, why: "test" });
     assert!(!node.partition().is_offline() && !node.partition().is_moving());
     let report = node.manager.take_dir_assignment_report(10);
-    let replicas = report.replicas;
+    let expected = DirAssignment {
+        topic_id: TOPIC,
+        index: 0,
+        dir: a,
+    };
     assert_eq!(
-        replicas,
-        [(TOPIC, 0, a)],
+        report.replicas,
+        [expected],
         "the replica stays in its directory"
     );
     assert_eq!(report.failed_dirs, [b]);

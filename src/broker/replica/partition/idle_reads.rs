@@ -26,21 +26,7 @@ impl Partition {
         session: &Arc<SessionActivity>,
         rank: u64,
     ) -> Option<Parking> {
-        let is_unchanged = || {
-            let is_leader = self.check_leader(read.leader_epoch).is_ok();
-            let offsets = self.offsets();
-            // A consumer that waits for an open transaction is not parked, since only changes of
-            // the high watermark are signalled, not those of the last stable offset.
-            let end_offset = match read.follower {
-                Some(_) => offsets.log_end_offset,
-                None => offsets.high_watermark,
-            };
-            is_leader
-                && end_offset <= read.fetch_offset
-                && offsets.log_start_offset == read.log_start_offset
-                && offsets.high_watermark == read.high_watermark
-        };
-        if !is_unchanged() {
+        if !self.is_unchanged_since(read) {
             return None;
         }
 
@@ -54,11 +40,28 @@ impl Partition {
         ];
         let parking = Parking::new(session, rank, lists);
         // This check follows the registration, so that no change in between is missed.
-        let is_parked = is_unchanged()
+        let is_parked = self.is_unchanged_since(read)
             && read
                 .follower
                 .is_none_or(|fetch| self.park_follower(&fetch, &parking));
         is_parked.then_some(parking)
+    }
+
+    /// Whether this node still leads, and the same read would return the same empty result.
+    fn is_unchanged_since(&self, read: &EmptyRead) -> bool {
+        let is_leader = self.check_leader(read.leader_epoch).is_ok();
+        let offsets = self.offsets();
+
+        // A consumer that waits for an open transaction is not parked, since only changes of the
+        // high watermark are signalled, not those of the last stable offset.
+        let end_offset = match read.follower {
+            Some(_) => offsets.log_end_offset,
+            None => offsets.high_watermark,
+        };
+        is_leader
+            && end_offset <= read.fetch_offset
+            && offsets.log_start_offset == read.log_start_offset
+            && offsets.high_watermark == read.high_watermark
     }
 }
 

@@ -36,6 +36,35 @@ impl RecordSource {
     pub fn reader_and_offset(&self) -> (&LogReader, i64) {
         (&self.reader, self.offset)
     }
+
+    /// Finds the records of a fetch in this source and, on request, their aborted transactions.
+    fn locate(
+        &self,
+        range: ReadRange,
+        needs_aborted: bool,
+    ) -> Result<(LookupResult, Vec<AbortedTxn>), Fault> {
+        let reader = &self.reader;
+        let mut found = reader.locate(&ReadRange {
+            offset: self.offset,
+            end_offset: range.end_offset.min(reader.log_end_offset()),
+            ..range
+        })?;
+        let mut aborted = Vec::new();
+        if let LookupResult::Slice(slice) = &mut found {
+            // An excerpt never grows, so the fetch must not wait for `fetch.min.bytes`.
+            slice.readable.on_older_segment = true;
+            if needs_aborted {
+                aborted = reader.aborted_transactions(self.offset, slice)?;
+            }
+
+            // The source can be the local log. If its segment has been deleted meanwhile, the list
+            // of aborted transactions may be incomplete.
+            if reader.has_deleted_segment_of(slice.segment_base_offset) {
+                found = LookupResult::Remote;
+            }
+        }
+        Ok((found, aborted))
+    }
 }
 
 impl Partition {
@@ -133,28 +162,7 @@ impl Partition {
             return Ok((LookupResult::Empty, Vec::new()));
         }
         let source = self.record_source(range.offset, Access::Sequential)?;
-        let locate = move |RecordSource { reader, offset, .. }: &RecordSource| {
-            let mut found = reader.locate(&ReadRange {
-                offset: *offset,
-                end_offset: range.end_offset.min(reader.log_end_offset()),
-                ..range
-            })?;
-            let mut aborted = Vec::new();
-            if let LookupResult::Slice(slice) = &mut found {
-                // An excerpt never grows, so the fetch must not wait for `fetch.min.bytes`.
-                slice.readable.on_older_segment = true;
-                if needs_aborted {
-                    aborted = reader.aborted_transactions(*offset, slice)?;
-                }
-
-                // The source can be the local log. If its segment has been deleted meanwhile, the
-                // list of aborted transactions may be incomplete.
-                if reader.has_deleted_segment_of(slice.segment_base_offset) {
-                    found = LookupResult::Remote;
-                }
-            }
-            Ok((found, aborted))
-        };
+        let locate = move |source: &RecordSource| source.locate(range, needs_aborted);
         self.read_source(source, locate).await
     }
 

@@ -183,24 +183,34 @@ impl ReplicaManager {
         };
         let this = self.clone();
         let held = partition.clone();
-        let end = history.end_offset;
-        let replace = move || {
-            let truncation = Truncation::BehindRemotePart(Arc::new(history));
-            match this.truncate(&held, &position, &truncation) {
-                Ok(()) => {}
-                Err(FollowerFault::Partition(fault)) => return Err(fault),
-                Err(_) => return Err(PartitionFault::NotLeader),
-            }
-            held.write_locked(|mut log| {
-                // On a full disk, the log is empty at its start, and the next attempt goes on from
-                // there.
-                if held.held_epoch() != Some(leader_epoch) || log.log_end_offset() < end {
-                    return Err(PartitionFault::NotLeader);
-                }
-                let started = log.start_leader_epoch(leader_epoch, end);
-                started.map_err(|fault| held.write_failed(fault))
-            })?
-        };
+        let replace = move || this.replace_held_log(&held, &position, history);
         partition.run_blocking_write(replace).await?
+    }
+
+    /// Truncates the log as a follower would, and starts the held epoch at the new log end. Blocks
+    /// on disk I/O.
+    fn replace_held_log(
+        &self,
+        held: &Partition,
+        position: &FollowerPosition,
+        history: History,
+    ) -> Result<(), PartitionFault> {
+        let epoch = position.leader_epoch;
+        let end = history.end_offset;
+        let truncation = Truncation::BehindRemotePart(Arc::new(history));
+        match self.truncate(held, position, &truncation) {
+            Ok(()) => {}
+            Err(FollowerFault::Partition(fault)) => return Err(fault),
+            Err(_) => return Err(PartitionFault::NotLeader),
+        }
+        held.write_locked(|mut log| {
+            // On a full disk, the log is empty at its start, and the next attempt goes on from
+            // there.
+            if held.held_epoch() != Some(epoch) || log.log_end_offset() < end {
+                return Err(PartitionFault::NotLeader);
+            }
+            let started = log.start_leader_epoch(epoch, end);
+            started.map_err(|fault| held.write_failed(fault))
+        })?
     }
 }

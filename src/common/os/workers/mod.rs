@@ -284,24 +284,27 @@ impl Worker {
         mut unstarted: Unstarted,
     ) -> io::Result<()> {
         let worker = self.clone();
-        let run = move || {
-            let runtime = unstarted.take();
-            per_worker::become_worker(worker.index);
-            thread.id.make_current();
-            CURRENT.set(Arc::downgrade(&worker));
-            runtime.spawn(thread.wake_ups.clone().serve());
-            runtime.block_on(node_threads::run_until_crash(thread.stop.wait()));
-
-            // If this thread was replaced, the task that blocked it was skipped then, because it
-            // was being polled. It is handed over now, before the runtime is dropped together with
-            // its tasks.
-            worker.move_all_to_current_thread();
-            if worker.thread().id != thread.id {
-                thread.queued_jobs.close();
-                runtime.block_on(node_threads::run_until_crash(thread.queued_jobs.wait()));
-            }
-        };
+        let run = move || worker.run_thread(&thread, unstarted.take());
         spawn_thread(self.name, || allocator::with_block_cache(run)).map(drop)
+    }
+
+    /// The body of a worker's thread. Returns when the pool has ended, or when the thread was
+    /// replaced and has handed over its work.
+    fn run_thread(self: &Arc<Self>, thread: &WorkerThread, runtime: Runtime) {
+        per_worker::become_worker(self.index);
+        thread.id.make_current();
+        CURRENT.set(Arc::downgrade(self));
+        runtime.spawn(thread.wake_ups.clone().serve());
+        runtime.block_on(node_threads::run_until_crash(thread.stop.wait()));
+
+        // If this thread was replaced, the task that blocked it was skipped then, because it was
+        // being polled. It is handed over now, before the runtime is dropped together with its
+        // tasks.
+        self.move_all_to_current_thread();
+        if self.thread().id != thread.id {
+            thread.queued_jobs.close();
+            runtime.block_on(node_threads::run_until_crash(thread.queued_jobs.wait()));
+        }
     }
 
     fn replace_thread_if_blocked(self: &Arc<Self>) -> io::Result<()> {
