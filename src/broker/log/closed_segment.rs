@@ -83,7 +83,7 @@ impl ClosedSegment {
                 if header.base_offset < end_offset || header.next_offset() > self.offsets.end {
                     return Err(self.malformed("the offsets of its batches are out of order"));
                 }
-                len = len + batch.bytes().len();
+                len += batch.bytes().len();
                 end_offset = header.next_offset();
                 max_timestamp_ms = max_timestamp_ms.max(header.max_timestamp);
             }
@@ -95,7 +95,7 @@ impl ClosedSegment {
                 0 if window >= rest => return Err(self.malformed("its last batch is incomplete")),
                 0 => window *= 2,
                 _ => {
-                    position = position + len as u64;
+                    position += len as u64;
                     window = chunk_bytes;
                     self.chunks.push(Chunk {
                         end_offset,

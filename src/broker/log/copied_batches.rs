@@ -87,7 +87,7 @@ impl Log {
             && !self.should_roll(&batch.header, size as u64, &config, now_ms)?
             && batch.check_crc().is_ok()
         {
-            size = size + batch.header.size();
+            size += batch.header.size();
             end = batch.header.next_offset();
             headers.push(batch.header);
         }

@@ -104,10 +104,10 @@ impl Excerpt {
     pub fn reader(&self, offsets: Range<i64>) -> LogReader {
         let segments = vec![self.segment.clone()];
         let config = self.config.clone();
-        let ends = (offsets.start, offsets.end);
+
         LogReader::new(SharedState::new(
             segments,
-            ends,
+            offsets,
             LeaderEpochs::default(),
             config,
         ))

@@ -20,7 +20,7 @@ use super::mark::Mark;
 use super::producers::takeover::Takeover;
 use super::producers::{
     ActiveProducer, AppendDecision, AppendOrigin, EndTxnMarker, OpenTransaction, PRODUCER_BYTES,
-    Producers, TransactionVerification, TransactionalWrite, VerificationGuard,
+    Producers, ProgressCheck, TransactionVerification, TransactionalWrite, VerificationGuard,
 };
 use super::read::{LogReader, SharedState};
 use super::record_ages::{self, RecordAges};
@@ -285,9 +285,11 @@ impl Log {
     /// Batches above the high watermark do not count. They are not acknowledged yet, so their
     /// producers may go on retrying them for any length of time.
     pub fn check_producers(&mut self, now_ms: i64, high_watermark: i64) {
-        let end = self.log_end_offset().min(high_watermark);
-        let deadline = now_ms - SILENCE_MIN_MS;
-        self.producers.record_check((now_ms, end), deadline);
+        let check = ProgressCheck {
+            time_ms: now_ms,
+            committed_end: self.log_end_offset().min(high_watermark),
+        };
+        self.producers.record_check(check, now_ms - SILENCE_MIN_MS);
     }
 
     /// Removes the producers whose last write is so long ago that they no longer retry it. If such

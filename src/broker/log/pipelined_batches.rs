@@ -78,7 +78,7 @@ impl Log {
             {
                 break;
             }
-            size = size + batch.header.size() as u64;
+            size += batch.header.size() as u64;
             end = batch.header.next_offset();
             placed.push(batch);
         }

@@ -161,13 +161,13 @@ pub(crate) struct SegmentInfo {
 impl SharedState {
     pub(super) fn new(
         segments: Vec<Arc<Segment>>,
-        (log_start, log_end): (i64, i64),
+        offsets: Range<i64>,
         epochs: LeaderEpochs,
         config: Arc<LogConfig>,
     ) -> Arc<Self> {
         Arc::new(Self {
-            log_start: AtomicI64::new(log_start),
-            log_end: AtomicI64::new(log_end),
+            log_start: AtomicI64::new(offsets.start),
+            log_end: AtomicI64::new(offsets.end),
             durable: AtomicI64::new(0),
             first_open_txn_offset: AtomicI64::new(i64::MAX),
             unreplicated_txns: Mutex::default(),

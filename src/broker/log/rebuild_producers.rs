@@ -46,8 +46,8 @@ pub(super) fn rebuild_producers(log: &Log, now_ms: i64) -> Result<Producers, Fau
     let deadline = now_ms.saturating_sub(log.config().producer_id_expiration_ms);
     let disk = log.cache.disk();
     let snapshots = list_snapshots(disk, &log.dir)?;
-    let ends = (log.log_start_offset(), log.log_end_offset());
-    let known = producers_at(disk, &log.dir, &log.segments, &snapshots, ends, deadline)?;
+    let offsets = log.log_start_offset()..log.log_end_offset();
+    let known = producers_at(disk, &log.dir, &log.segments, &snapshots, offsets, deadline)?;
     Ok(known.producers)
 }
 
@@ -58,8 +58,8 @@ pub(super) fn snapshot_at(
 ) -> Result<Vec<u8>, Fault> {
     let dir = segments[0].log.path().with_file_name("");
     let snapshots = list_snapshots(Disk, &dir)?;
-    let ends = (offsets.start, offsets.end);
-    let known = producers_at(Disk, &dir, segments, &snapshots, ends, i64::MIN)?;
+
+    let known = producers_at(Disk, &dir, segments, &snapshots, offsets, i64::MIN)?;
     Ok(snapshot::encode_snapshot(
         &known.producers.stored_producers(),
     ))
@@ -87,16 +87,18 @@ pub(super) struct ProducersAtOffset {
     pub(super) snapshot_offset: Option<i64>,
 }
 
-/// Restores the producer state at offset `end`. Producers whose last record is older than
-/// `deadline` are left out.
+/// Restores the producer state at the end of `offsets`, which begin at the log start offset.
+/// Producers whose last record is older than `deadline` are left out.
 pub(super) fn producers_at(
     disk: Disk,
     dir: &Path,
     segments: &[Arc<Segment>],
     snapshots: &BTreeSet<i64>,
-    (log_start, end): (i64, i64),
+    offsets: Range<i64>,
     deadline: i64,
 ) -> Result<ProducersAtOffset, Fault> {
+    let log_start = offsets.start;
+    let end = offsets.end;
     let mut producers = Producers::default();
     let mut newest = None;
     for offset in snapshots.iter().copied().rev() {

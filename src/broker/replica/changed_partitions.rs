@@ -60,6 +60,13 @@ impl ChangedPartitions {
 #[derive(Debug, Default)]
 pub(super) struct VisitTimers(Timers<PartitionKey>);
 
+/// One moment on the monotonic clock and on the wall clock.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct BothClocks {
+    pub(super) monotonic: Instant,
+    pub(super) wall_ms: WallClockMs,
+}
+
 impl VisitTimers {
     pub(super) async fn wait_for_next(&self) {
         match self.0.next() {
@@ -84,17 +91,13 @@ impl VisitTimers {
         keys
     }
 
-    /// Sets a timer for wall-clock time `at_ms`. The last argument is the current time on both
-    /// clocks.
-    pub(super) fn set_timer(
-        &mut self,
-        key: PartitionKey,
-        at_ms: i64,
-        (now, wall_ms): (Instant, i64),
-    ) {
-        let wait = u64::try_from(at_ms.saturating_sub(wall_ms)).unwrap_or(0);
-        self.0
-            .set(key, now + Duration::from_millis(wait).min(WAIT_MAX));
+    /// Sets a timer for the wall-clock time `at_ms`.
+    pub(super) fn set_timer(&mut self, key: PartitionKey, at_ms: i64, now: BothClocks) {
+        let wait = u64::try_from(at_ms.saturating_sub(now.wall_ms)).unwrap_or(0);
+        self.0.set(
+            key,
+            now.monotonic + Duration::from_millis(wait).min(WAIT_MAX),
+        );
     }
 }
 
@@ -109,9 +112,13 @@ mod tests {
         let mut due = VisitTimers::default();
         let key = |index| (TopicId(Uuid::ONE), index);
         let now = clock::now();
-        due.set_timer(key(1), 1500, (now, 1000));
-        due.set_timer(key(2), 9000, (now, 1000));
-        due.set_timer(key(3), 1200, (now, 1000));
+        let start = BothClocks {
+            monotonic: now,
+            wall_ms: 1000,
+        };
+        due.set_timer(key(1), 1500, start);
+        due.set_timer(key(2), 9000, start);
+        due.set_timer(key(3), 1200, start);
         changed.insert(key(3));
         changed.insert(key(4));
         assert_eq!(due.take_due(&changed, now), HashSet::from([key(3), key(4)]));

@@ -87,7 +87,7 @@ impl Registry {
                     request.method == "DELETE" || done.records.iter().any(|it| it.value.is_none());
                 let deletion = is_deletion.then(|| done.records.clone());
                 let written = self
-                    .write(topic, &mut snapshot, done, (caller, sender))
+                    .write(topic, &mut snapshot, done, caller, sender)
                     .await?;
                 if let Some(records) = deletion.filter(|_| written.is_ok()) {
                     let excerpt = Excerpt::of_deletion((topic.id, snapshot.end_offset), records);
@@ -234,7 +234,8 @@ impl Registry {
         topic: &Arc<Topic>,
         snapshot: &mut Snapshot,
         mut done: Done,
-        (caller, sender): (&Caller, Option<&Session>),
+        caller: &Caller,
+        sender: Option<&Session>,
     ) -> Result<Result<Done, Error>, Setback> {
         if let Err(error) = self.check_topic(topic, &done.records) {
             return Ok(Err(error));

@@ -155,9 +155,11 @@ impl Unconfirmed {
 impl LoadedPartition {
     pub(super) fn new(
         group: Arc<str>,
-        (replica, leader_epoch): (Arc<Partition>, LeaderEpoch),
+        replica: Arc<Partition>,
+        leader_epoch: LeaderEpoch,
         settings: Arc<ShareSettings>,
-        (services, topic_counts): (Arc<Services>, Arc<OperationCounts>),
+        services: Arc<Services>,
+        topic_counts: Arc<OperationCounts>,
     ) -> Self {
         let log = replica.clone();
         Self {

@@ -191,9 +191,11 @@ impl ShareManager {
         let (_, counts) = topic.or_insert_with(|| (replica.name.topic.clone(), Arc::default()));
         let loaded = Arc::new(LoadedPartition::new(
             session.group.clone(),
-            (replica, role.leader_epoch),
+            replica,
+            role.leader_epoch,
             group.settings.clone(),
-            (self.services.clone(), counts.clone()),
+            self.services.clone(),
+            counts.clone(),
         ));
         group.partitions.insert(id, loaded.clone());
         let manager = self.clone();

@@ -100,9 +100,11 @@ pub enum OpenMode {
 /// Distinguishes the contents that a file has over time.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct FileVersion {
-    modified: (i64, i64),
+    modified_secs: i64,
+    modified_nanos: i64,
     len: u64,
-    inode: (u64, u64),
+    device: u64,
+    inode: u64,
 }
 
 /// A file or subdirectory in the listing of a directory.
@@ -317,9 +319,11 @@ impl Disk {
     pub fn file_version(self, path: &Path) -> io::Result<FileVersion> {
         let meta = fs::metadata(path)?;
         Ok(FileVersion {
-            modified: (meta.mtime(), meta.mtime_nsec()),
+            modified_secs: meta.mtime(),
+            modified_nanos: meta.mtime_nsec(),
             len: meta.len(),
-            inode: (meta.dev(), meta.ino()),
+            device: meta.dev(),
+            inode: meta.ino(),
         })
     }
 

@@ -12,10 +12,18 @@ use barnabas_protocol::records::batch::BatchHeader;
 pub(crate) struct CleanedTxns {
     /// Aborted transactions that start after the current offset, by first and last offset.
     ahead: BTreeMap<(i64, i64), AbortedTxn>,
-    /// The current aborted transaction of each producer, and whether any of its batches is left.
-    aborted: HashMap<i64, (AbortedTxn, bool)>,
+    /// The current aborted transaction of each producer.
+    aborted: HashMap<i64, CurrentAbort>,
     /// Producers with a committed transaction of which a batch is left.
     committed: HashSet<i64>,
+}
+
+/// An aborted transaction whose marker has not been read yet.
+#[derive(Debug)]
+struct CurrentAbort {
+    txn: AbortedTxn,
+    /// Whether any batch of the transaction has been read.
+    has_batches: bool,
 }
 
 /// Whether compaction keeps a transaction marker.
@@ -43,8 +51,8 @@ impl CleanedTxns {
             return false;
         }
         match self.aborted.get_mut(&header.producer_id) {
-            Some((_, has_batches)) => {
-                *has_batches = true;
+            Some(current) => {
+                current.has_batches = true;
                 true
             }
             None => {
@@ -77,8 +85,8 @@ impl CleanedTxns {
             Some(EndTxnMarker {
                 committed: false, ..
             }) => match self.aborted.remove(&id) {
-                Some((aborted, true)) => (true, Some(aborted)),
-                Some((_, false)) | None => (false, None),
+                Some(current) if current.has_batches => (true, Some(current.txn)),
+                Some(_) | None => (false, None),
             },
         };
         if kept {
@@ -98,7 +106,10 @@ impl CleanedTxns {
             let aborted = next.remove();
             self.aborted
                 .entry(aborted.producer_id)
-                .or_insert((aborted, false));
+                .or_insert(CurrentAbort {
+                    txn: aborted,
+                    has_batches: false,
+                });
         }
     }
 }

@@ -3,7 +3,7 @@
 use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
 
-use super::log_dir::LogDir;
+use super::log_dir::{LogDir, OffsetLimits};
 use super::log_map::LogHandle;
 use super::manager::{FailedDir, LogDirs};
 use crate::checkpoint::{HIGH_WATERMARKS, LOG_STARTS, RECOVERY_POINTS};
@@ -76,8 +76,11 @@ impl LogDirs {
             let here: HashMap<_, _> = self.logs_in_dir(&dir).into_iter().collect();
             let current_offsets = |partition: &TopicPartition| {
                 let handle = here.get(partition)?;
-                let point = handle.log.lock().recovery_point();
-                Some((point, handle.reader.log_start_offset()))
+                let recovery_point = handle.log.lock().recovery_point();
+                Some(OffsetLimits {
+                    recovery_point,
+                    log_start: handle.reader.log_start_offset(),
+                })
             };
             if !dir.has_checkpoints_beyond(&current_offsets) {
                 continue;
@@ -87,8 +90,11 @@ impl LogDirs {
             // wait: no log with such a name is created while the file is marked as outdated. A
             // recovery point beyond an existing log cannot wait, because the next appends would
             // count as synced.
-            let only_present =
-                |it: &TopicPartition| current_offsets(it).or(Some((i64::MAX, i64::MAX)));
+            let unlimited = OffsetLimits {
+                recovery_point: i64::MAX,
+                log_start: i64::MAX,
+            };
+            let only_present = |it: &TopicPartition| current_offsets(it).or(Some(unlimited));
             let can_wait = !dir.has_checkpoints_beyond(&only_present);
             let corrected = match checkpoint_dir(&dir, &here.into_iter().collect::<Vec<_>>()) {
                 Err(fault) if fault.is_transient() => {

@@ -77,6 +77,13 @@ pub(super) struct CheckpointedOffsets {
     pub(super) high_watermark: i64,
 }
 
+/// The offsets of an open log that its checkpoints must not exceed.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct OffsetLimits {
+    pub(super) recovery_point: i64,
+    pub(super) log_start: i64,
+}
+
 /// The checkpoints of the previous process.
 #[derive(Debug, Default)]
 struct PreviousCheckpoints {
@@ -301,19 +308,20 @@ impl LogDir {
     /// the current one, or belongs to a log that no longer exists.
     pub(super) fn has_checkpoints_beyond(
         &self,
-        current_offsets: &dyn Fn(&TopicPartition) -> Option<(i64, i64)>,
+        current_offsets: &dyn Fn(&TopicPartition) -> Option<OffsetLimits>,
     ) -> bool {
         let previous = self.previous.lock();
         let kept = self.kept.lock();
-        let is_beyond = |offsets: &HashMap<TopicPartition, i64>, current: fn((i64, i64)) -> i64| {
+        let is_beyond = |offsets: &HashMap<TopicPartition, i64>,
+                         current: fn(OffsetLimits) -> i64| {
             offsets.iter().any(|(partition, offset)| {
                 let current = current_offsets(partition).map(current);
                 let is_lower = current.is_none_or(|current| current < *offset);
                 *offset > 0 && is_lower && !kept.contains_key(partition)
             })
         };
-        is_beyond(&previous.recovery_points, |(point, _)| point)
-            || is_beyond(&previous.log_starts, |(_, start)| start)
+        is_beyond(&previous.recovery_points, |it| it.recovery_point)
+            || is_beyond(&previous.log_starts, |it| it.log_start)
     }
 
     /// The first offset of a partition that is not compacted yet.

@@ -54,7 +54,7 @@ pub(crate) struct ProducerBatch {
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct Producer {
     /// The producer epoch of the last batch or marker.
-    check_epoch: i16,
+    epoch: i16,
     /// The last batches, oldest first.
     batches: Vec<ProducerBatch>,
     /// The leader epoch of the last batch; `None` if that comes from a snapshot.
@@ -71,7 +71,7 @@ struct Producer {
 impl Producer {
     fn new(epoch: i16) -> Self {
         Self {
-            check_epoch: epoch,
+            epoch,
             // Most producers that a log remembers have written to it only once.
             batches: Vec::with_capacity(1),
             leader_epoch: None,
@@ -93,8 +93,8 @@ impl Producer {
     }
 
     fn set_epoch(&mut self, epoch: i16) {
-        if self.check_epoch != epoch {
-            self.check_epoch = epoch;
+        if self.epoch != epoch {
+            self.epoch = epoch;
             self.batches.clear();
             self.former_batches = Box::default();
         }
@@ -250,9 +250,15 @@ pub(crate) struct Producers {
     open_txns: BTreeMap<i64, i64>,
     verifications: FastMap<i64, Verification>,
     next_guard: u64,
-    /// The wall-clock times of recent checks, each with the end of the committed records at that
-    /// time, oldest first.
-    checks: Vec<(i64, i64)>,
+    /// The recent checks, oldest first.
+    checks: Vec<ProgressCheck>,
+}
+
+/// How far the log was committed at one time of the wall clock.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct ProgressCheck {
+    pub(crate) time_ms: i64,
+    pub(crate) committed_end: i64,
 }
 
 impl Producers {
@@ -316,7 +322,7 @@ impl Producers {
             // The longer list is used only if it ends with the same batch as the snapshot, which
             // shows that both describe the same state.
             if let Some(known) = self.by_id.get_mut(&id)
-                && known.check_epoch == recent.check_epoch
+                && known.epoch == recent.epoch
                 && known.batches.last() == recent.batches.last()
             {
                 known.batches = recent.batches;
@@ -347,7 +353,7 @@ impl Producers {
     pub(crate) fn has_open_transaction(&self, producer_id: i64, epoch: i16) -> bool {
         self.by_id
             .get(&producer_id)
-            .is_some_and(|one| one.txn_first_offset.is_some() && one.check_epoch == epoch)
+            .is_some_and(|one| one.txn_first_offset.is_some() && one.epoch == epoch)
     }
 
     /// The state of all producers, ordered by id.
@@ -360,7 +366,7 @@ impl Producers {
     pub(crate) fn producer(&self, producer_id: i64) -> Option<ActiveProducer> {
         self.by_id.get(&producer_id).map(|producer| ActiveProducer {
             producer_id,
-            epoch: producer.check_epoch,
+            epoch: producer.epoch,
             last_sequence: producer.last_sequence(),
             last_timestamp: producer.last_timestamp,
             coordinator_epoch: producer.coordinator_epoch,
@@ -379,7 +385,7 @@ impl Producers {
         let last = |(id, producer): (&i64, &Producer)| {
             let last = LastRecord {
                 data_offset: producer.batches.last().map(|batch| batch.last_offset),
-                epoch: producer.check_epoch,
+                epoch: producer.epoch,
             };
             (*id, last)
         };
@@ -397,24 +403,27 @@ impl Producers {
         }
     }
 
-    /// Notes how far the log is committed now, and keeps one earlier note that is at least as old
-    /// as `deadline`.
-    pub(crate) fn record_check(&mut self, (now_ms, committed_end): (i64, i64), deadline: i64) {
-        let old = self.checks.partition_point(|it| it.0 <= deadline);
+    /// Stores a check. Of those at or before `deadline`, only the newest is kept.
+    pub(crate) fn record_check(&mut self, check: ProgressCheck, deadline: i64) {
+        let old = self.checks.partition_point(|it| it.time_ms <= deadline);
         self.checks.drain(..old.saturating_sub(1));
 
         // About eight checks are kept for the whole period, however often this function is called.
-        let spacing = (now_ms - deadline) / 8;
-        if self.checks.last().is_none_or(|it| it.0 + spacing <= now_ms) {
-            self.checks.push((now_ms, committed_end));
+        let spacing = (check.time_ms - deadline) / 8;
+        if self
+            .checks
+            .last()
+            .is_none_or(|it| it.time_ms + spacing <= check.time_ms)
+        {
+            self.checks.push(check);
         }
     }
 
     /// Removes the producers that have written nothing since `deadline`. The timestamp of a record
     /// proves nothing, since a client may copy old ones, so the offsets of earlier checks decide.
     pub(crate) fn remove_silent_since(&mut self, deadline: i64) {
-        let old = self.checks.iter().take_while(|it| it.0 <= deadline);
-        let below = old.last().map_or(i64::MIN, |it| it.1);
+        let old = self.checks.iter().take_while(|it| it.time_ms <= deadline);
+        let below = old.last().map_or(i64::MIN, |it| it.committed_end);
 
         // `below` is an offset that was already committed at `deadline`. A producer whose last
         // batch lies below it is given the earliest possible time, and any other the latest.
@@ -699,7 +708,7 @@ struct ProducerCheck<'a> {
 impl ProducerCheck<'_> {
     fn find_duplicate(&self) -> Option<ProducerBatch> {
         let known = self.known?;
-        if known.check_epoch != self.header.producer_epoch {
+        if known.epoch != self.header.producer_epoch {
             return None;
         }
         let sequences = (self.header.base_sequence, self.header.last_sequence());
@@ -711,7 +720,7 @@ impl ProducerCheck<'_> {
 
     fn epoch(&self) -> Result<(), ProducerFault> {
         match self.known {
-            Some(known) if self.header.producer_epoch < known.check_epoch => {
+            Some(known) if self.header.producer_epoch < known.epoch => {
                 Err(ProducerFault::StaleEpoch)
             }
             Some(_) | None => Ok(()),
@@ -740,8 +749,8 @@ impl ProducerCheck<'_> {
         // expired. A new epoch begins with 0.
         match self.known {
             None => true,
-            Some(known) if known.check_epoch == NO_EPOCH => true,
-            Some(known) if known.check_epoch != self.header.producer_epoch => first == 0,
+            Some(known) if known.epoch == NO_EPOCH => true,
+            Some(known) if known.epoch != self.header.producer_epoch => first == 0,
             Some(known) => is_next_sequence(known.last_sequence(), first),
         }
     }
@@ -791,7 +800,7 @@ fn to_stored(producer_id: i64, producer: &Producer) -> StoredProducer {
     let last = producer.batches.last();
     StoredProducer {
         producer_id,
-        epoch: producer.check_epoch,
+        epoch: producer.epoch,
         last_sequence: producer.last_sequence(),
         last_offset: last.map_or(-1, |batch| batch.last_offset),
         offset_delta: last.map_or(0, |batch| {

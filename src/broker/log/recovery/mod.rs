@@ -33,6 +33,7 @@ mod kafka_dirs_test;
 mod resume_test;
 
 use std::collections::BTreeSet;
+use std::ops::Range;
 use std::path::PathBuf;
 use std::sync::Arc;
 
@@ -107,7 +108,10 @@ pub(crate) fn open(
     } else {
         options.recovery_point
     };
-    let (mut segments, mut reindexed) = open_segments(&options, &bases)?;
+    let OpenedSegments {
+        mut segments,
+        mut reindexed,
+    } = open_segments(&options, &bases)?;
     for segment in &segments {
         if !segment.txn_index.is_plausible(segment.base_offset)? {
             // A damaged transaction index can only be rebuilt by reading all batches.
@@ -125,10 +129,11 @@ pub(crate) fn open(
         // The indexes can prove a hole, so they are read before the recovery rebuilds them.
         let unflushed = &segments[first_unflushed_segment(&segments, options.recovery_point)..];
         let holes = HoleDetector::new(&options, durable, contiguous, unflushed)?;
-        let present = (&mut segments, &snapshots);
+
         Some(recover_segments(
             &options,
-            present,
+            &mut segments,
+            &snapshots,
             durable,
             &holes,
             &mut epochs,
@@ -148,7 +153,7 @@ pub(crate) fn open(
         Some(_) => options.log_start_offset,
         None => options.log_start_offset.max(segments[0].base_offset),
     };
-    let mut log = build_log(&options, segments, (log_start, log_end), epochs);
+    let mut log = build_log(&options, segments, log_start..log_end, epochs);
     log.mark = mark;
     log.contiguous = contiguous;
     // Apache Kafka or an earlier release may have compacted the log without shrinking the range.
@@ -225,7 +230,7 @@ fn load_producers_after_clean_shutdown(
     // snapshot is missing, the log counts as modified, and the next orderly stop writes it.
     let newest = snapshots.range(..=end).next_back().copied();
     remove_unused_snapshots(log, snapshots, newest)?;
-    let known = load_producers(options, &log.segments, snapshots, (start, end))?;
+    let known = load_producers(options, &log.segments, snapshots, start..end)?;
     log.producers = known.producers;
     log.is_modified |= end > 0 && known.snapshot_offset != Some(end);
     if known.snapshot_offset == Some(end) {
@@ -237,8 +242,8 @@ fn load_producers_after_clean_shutdown(
 /// Creates an empty log in a new directory. Its files become durable with the first append.
 pub(crate) fn create(options: &LogOpenOptions) -> Result<Log, Fault> {
     let segment = new_segment(options)?;
-    let ends = (segment.base_offset, segment.base_offset);
-    let mut log = build_log(options, vec![segment], ends, LeaderEpochs::default());
+    let offsets = segment.base_offset..segment.base_offset;
+    let mut log = build_log(options, vec![segment], offsets, LeaderEpochs::default());
     // Closing the log must release the preallocated space, even if nothing is appended.
     log.is_modified = options.config.preallocate;
     log.is_dir_new = true;
@@ -255,7 +260,7 @@ pub(crate) fn create_in_memory(
     let mut log = build_log(
         options,
         vec![Arc::new(segment)],
-        (0, 0),
+        0..0,
         LeaderEpochs::default(),
     );
     log.pending_creation = Some(PendingCreation { topic_id });
@@ -281,20 +286,21 @@ fn new_segment(options: &LogOpenOptions) -> Result<Arc<Segment>, Fault> {
 fn build_log(
     options: &LogOpenOptions,
     segments: Segments,
-    offset_range: (i64, i64),
+    offsets: Range<i64>,
     epochs: LeaderEpochs,
 ) -> Log {
     let config = Arc::clone(&options.config);
+    let log_end = offsets.end;
     Log {
         partition: options.partition.clone(),
         dir: options.dir.clone(),
         cache: Arc::clone(&options.cache),
-        shared: SharedState::new(segments.clone(), offset_range, epochs.clone(), config),
+        shared: SharedState::new(segments.clone(), offsets, epochs.clone(), config),
         segments,
         producers: Producers::default(),
         epochs,
         active_state: ActiveSegmentState::new(&options.config, options.now_ms),
-        flush: flush_state::FlushState::new(offset_range.1),
+        flush: flush_state::FlushState::new(log_end),
         recent_batch_count: 0,
         recent_batch_limit: Default::default(),
         is_modified: false,
@@ -336,9 +342,11 @@ fn finish_interrupted_changes(options: &LogOpenOptions) -> Result<StoredFiles, F
         swap::recover_swap_files(disk, dir)?;
         files = list()?;
     }
-    let others = files.iter().filter(|it| matches!(it.0, FileName::Other));
-    let mark = others.filter_map(|it| Mark::parse(&it.1)).max();
-    let ranges = files.iter().filter_map(|it| ContiguousRange::parse(&it.1));
+    let others = files.iter().filter(|(kind, _)| *kind == FileName::Other);
+    let mark = others.filter_map(|(_, name)| Mark::parse(name)).max();
+    let ranges = files
+        .iter()
+        .filter_map(|(_, name)| ContiguousRange::parse(name));
     let ranges: Vec<_> = ranges.collect();
     // The segments below the mark were being deleted, so some of them may be missing.
     let first_kept = mark.map_or(0, |it| it.local_start.0);
@@ -406,15 +414,25 @@ fn first_unflushed_segment(segments: &[Arc<Segment>], recovery_point: i64) -> us
     super::read::floor_segment(segments, recovery_point.saturating_sub(1)).unwrap_or(0)
 }
 
-/// Opens all segments. The second list contains those whose indexes were rebuilt.
+struct OpenedSegments {
+    segments: Segments,
+    /// Those of them whose indexes were rebuilt, and are not synced yet.
+    reindexed: Segments,
+}
+
+/// Opens all segments. Missing or damaged indexes are rebuilt, except in the segments that the
+/// recovery is going to read anyway.
 fn open_segments(
     options: &LogOpenOptions,
     segment_offsets: &BTreeSet<i64>,
-) -> Result<(Segments, Segments), Fault> {
+) -> Result<OpenedSegments, Fault> {
     let index_bytes = options.config.segment_index_bytes;
     let at = |base| Segment::open(&options.cache, &options.dir, base, index_bytes);
     if segment_offsets.is_empty() {
-        return Ok((vec![new_segment(options)?], Vec::new()));
+        return Ok(OpenedSegments {
+            segments: vec![new_segment(options)?],
+            reindexed: Vec::new(),
+        });
     }
     let mut reindexed = Vec::new();
     let mut segments = Vec::with_capacity(segment_offsets.len());
@@ -432,7 +450,10 @@ fn open_segments(
         }
         segments.push(segment);
     }
-    Ok((segments, reindexed))
+    Ok(OpenedSegments {
+        segments,
+        reindexed,
+    })
 }
 
 /// Whether the indexes exist. After a crash, their last entries must be valid, too.
@@ -533,7 +554,8 @@ impl RecoveredState {
 /// Reads all batches above the recovery point, and ends the log at the first invalid one or hole.
 fn recover_segments(
     options: &LogOpenOptions,
-    (segments, snapshots): (&mut Segments, &BTreeSet<i64>),
+    segments: &mut Segments,
+    snapshots: &BTreeSet<i64>,
     durable_offset: i64,
     holes: &HoleDetector,
     epochs: &mut LeaderEpochs,
@@ -565,7 +587,7 @@ fn recover_segments(
                     options,
                     segments,
                     snapshots,
-                    (options.log_start_offset, start),
+                    options.log_start_offset..start,
                 )?
                 .producers
             }
@@ -850,7 +872,7 @@ fn load_producers(
     options: &LogOpenOptions,
     segments: &[Arc<Segment>],
     snapshots: &BTreeSet<i64>,
-    offset_range: (i64, i64),
+    offsets: Range<i64>,
 ) -> Result<ProducersAtOffset, Fault> {
     let disk = options.cache.disk();
     producers_at(
@@ -858,7 +880,7 @@ fn load_producers(
         &options.dir,
         segments,
         snapshots,
-        offset_range,
+        offsets,
         options.producer_expiration_deadline(),
     )
 }

@@ -11,7 +11,7 @@ use crate::producers::Producers;
 use crate::producers::snapshot;
 use crate::resume_points::LogPosition;
 use crate::segment::Segment;
-use crate::segment::scan::{HEADERS_CHUNK_BYTES, SEARCH_CHUNK_BYTES, ScanError};
+use crate::segment::scan::{HEADERS_CHUNK_BYTES, SEARCH_CHUNK_BYTES, ScanError, ScannedBatch};
 
 /// The number of bytes before the start position in which batches are searched that a producer may
 /// retry.
@@ -56,8 +56,10 @@ pub(super) fn find_recovery_start(
         let path = layout::segment_file_path(&options.dir, *offset, SegmentFile::Snapshot);
         let stored = snapshot::decode_snapshot(&disk.read(&path).with_path(&path)?);
         if let Some(stored) = stored
-            && let Some((position, last_indexed)) =
-                find_end_below(segment, *offset, &options.config)?
+            && let Some(FilePositions {
+                end: position,
+                last_indexed,
+            }) = find_end_below(segment, *offset, &options.config)?
         {
             let mut producers = Producers::load(stored, options.producer_expiration_deadline());
             if !producers.is_empty() {
@@ -108,13 +110,21 @@ fn recent_producers_before(segment: &Segment, position: u64) -> Result<Producers
     Ok(recent)
 }
 
-/// Truncates the indexes at `offset`. Returns the end position of the batches below, and the
-/// position of the last indexed batch; `None` if the indexes do not match the batches.
+/// Where the batches below a resume point lie in their segment.
+struct FilePositions {
+    /// The position after the last of them.
+    end: u64,
+    /// The position of the last one that has an index entry.
+    last_indexed: u64,
+}
+
+/// Truncates the indexes at `offset`, and finds the end of the batches below it. Returns `None` if
+/// the indexes do not match the batches.
 fn find_end_below(
     segment: &Segment,
     offset: i64,
     config: &LogConfig,
-) -> Result<Option<(u64, u64)>, Fault> {
+) -> Result<Option<FilePositions>, Fault> {
     // After a restart, the bytes since the last index entry are counted anew, so the distance can
     // double. If it is larger, index entries are missing.
     let unindexed_max = config.index_interval_bytes.saturating_mul(2);
@@ -124,6 +134,10 @@ fn find_end_below(
         return Ok(None);
     }
     let mut scan = segment.scan_from(last_indexed, SEARCH_CHUNK_BYTES)?;
+    let positions = |last: ScannedBatch| FilePositions {
+        end: last.end_position(),
+        last_indexed,
+    };
     let mut below = None;
     loop {
         let found = match scan.next() {
@@ -147,10 +161,10 @@ fn find_end_below(
                 below = Some(found);
             }
             Some(found) if found.base_offset < offset => return Ok(None),
-            Some(_) => return Ok(below.map(|below| (below.end_position(), last_indexed))),
+            Some(_) => return Ok(below.map(positions)),
             None => {
                 let end = below.filter(|below| below.last_offset == offset - 1);
-                return Ok(end.map(|below| (below.end_position(), last_indexed)));
+                return Ok(end.map(positions));
             }
         }
     }

@@ -197,7 +197,7 @@ impl Segment {
 
     /// Adds a batch that is already in the file to the indexes.
     pub(crate) fn index_batch(&self, position: u64, batch: AppendedBatch) -> Result<(), Fault> {
-        let newest = {
+        let (newest_before, newest_after) = {
             let mut newest = self.max_timestamp.lock();
             let before = self.load_max_timestamp(&mut newest)?;
             let mut after = before;
@@ -218,13 +218,13 @@ impl Segment {
         let added = self
             .offset_index
             .append(batch.last_offset, at)
-            .and_then(|()| self.time_index.append(newest.1));
+            .and_then(|()| self.time_index.append(newest_after));
 
         // The batch is about to be cut off, so neither the offset index nor the largest timestamp
         // may refer to it.
         if added.is_err() {
             self.offset_index.truncate(entries);
-            *self.max_timestamp.lock() = Some(newest.0);
+            *self.max_timestamp.lock() = Some(newest_before);
         }
         added
     }

@@ -209,7 +209,8 @@ impl ReplicaManager {
         self.run_job_rounds(
             &self.background.cleaning,
             tasks,
-            (Duration::ZERO, &pause),
+            Duration::ZERO,
+            &pause,
             &job,
         )
         .await;

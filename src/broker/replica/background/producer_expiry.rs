@@ -8,6 +8,7 @@
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
+use super::rounds::RoundDelays;
 use crate::changed_partitions::WallClockMs;
 use crate::manager::ReplicaManager;
 use crate::partition::Partition;
@@ -52,7 +53,10 @@ impl ReplicaManager {
         tasks.spawn("producer-expiry", async move {
             let expire = |partition: &Partition| partition.expire_producers(clock::wall_ms());
             let changed = &this.background.producers;
-            let delays = (interval, interval);
+            let delays = RoundDelays {
+                first: interval,
+                between: interval,
+            };
             this.run_rounds(changed, &group, delays, expire).await;
         });
     }

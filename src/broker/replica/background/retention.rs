@@ -4,6 +4,7 @@
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
+use super::rounds::RoundDelays;
 use crate::changed_partitions::WallClockMs;
 use crate::manager::ReplicaManager;
 use crate::partition::Partition;
@@ -115,7 +116,10 @@ impl ReplicaManager {
         let group = tasks.clone();
         tasks.spawn("retention", async move {
             let changed = &this.background.retention;
-            let delays = (first_delay, interval);
+            let delays = RoundDelays {
+                first: first_delay,
+                between: interval,
+            };
             this.run_rounds(changed, &group, delays, Partition::run_retention)
                 .await;
         });

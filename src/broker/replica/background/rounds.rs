@@ -8,7 +8,9 @@ use std::time::Duration;
 use futures_util::future::BoxFuture;
 
 use super::dir_jobs::{DirJobs, NextVisits};
-use crate::changed_partitions::{ChangedPartitions, PartitionKey, VisitTimers, WallClockMs};
+use crate::changed_partitions::{
+    BothClocks, ChangedPartitions, PartitionKey, VisitTimers, WallClockMs,
+};
 use crate::manager::ReplicaManager;
 use crate::partition::Partition;
 use barnabas_base::DirectoryId;
@@ -18,16 +20,22 @@ use barnabas_os::tasks::{self, Tasks};
 type RoundJob<'a> =
     dyn Fn(DirectoryId, HashSet<PartitionKey>) -> BoxFuture<'static, NextVisits> + Sync + 'a;
 
+/// The shortest time before the first round, and between two rounds.
+#[derive(Clone, Copy)]
+pub(super) struct RoundDelays {
+    pub(super) first: Duration,
+    pub(super) between: Duration,
+}
+
 impl ReplicaManager {
-    /// Visits partitions in rounds until the task group stops, but none while no partition has
-    /// changed and no timer has expired. The two durations are the minimum delay before the first
-    /// round and between later rounds. `visit` may block on disk I/O. It returns the wall-clock
+    /// Visits partitions in rounds until the task group stops. No round runs while no partition has
+    /// changed and no timer has expired. `visit` may block on disk I/O. It returns the wall-clock
     /// time in milliseconds at which to visit the partition again without a change.
     pub(super) async fn run_rounds(
         self: &Arc<Self>,
         changed: &ChangedPartitions,
         tasks: &Tasks,
-        (first_delay, interval): (Duration, Duration),
+        delays: RoundDelays,
         visit: fn(&Partition) -> Option<WallClockMs>,
     ) {
         let job = |_, keys| -> BoxFuture<'static, _> {
@@ -35,16 +43,18 @@ impl ReplicaManager {
             let visited = tasks::spawn_blocking(move || this.visit_partitions(keys, visit));
             Box::pin(async { visited.await.unwrap_or_default() })
         };
-        self.run_job_rounds(changed, tasks, (first_delay, &|| interval), &job)
+        self.run_job_rounds(changed, tasks, delays.first, &|| delays.between, &job)
             .await;
     }
 
-    /// The same with a job for the partitions of each directory.
+    /// Like [`Self::run_rounds`], with one job for the partitions of each directory. `interval` is
+    /// called again whenever the options change.
     pub(super) async fn run_job_rounds(
         &self,
         changed: &ChangedPartitions,
         tasks: &Tasks,
-        (first_delay, interval): (Duration, &(dyn Fn() -> Duration + Sync)),
+        first_delay: Duration,
+        interval: &(dyn Fn() -> Duration + Sync),
         job: &RoundJob<'_>,
     ) {
         let first_at = clock::now() + first_delay;
@@ -71,7 +81,10 @@ impl ReplicaManager {
                 biased;
                 () = tasks.stopped() => return jobs.finish().await,
                 Some(visits) = jobs.next() => {
-                    let at = (clock::now(), clock::wall_ms());
+                    let at = BothClocks {
+                        monotonic: clock::now(),
+                        wall_ms: clock::wall_ms(),
+                    };
                     // A round during the job may have dropped the timer of a removed partition.
                     for (key, next_ms) in visits {
                         if self.partition(key.0, key.1).is_some() {

@@ -28,8 +28,7 @@ pub(super) struct FollowerProgress {
     pub(crate) broker_epoch: i64,
     pub(crate) log_start_offset: i64,
     pub(crate) log_end_offset: i64,
-    /// The time of the last fetch, and the leader's log end offset at that time.
-    last_fetch: Option<(Instant, i64)>,
+    last_fetch: Option<PastFetch>,
     /// The follower has all records that the leader had at this time; `None` once it lags.
     caught_up_at: Option<Instant>,
     /// The session whose requests count as further fetches at the log end.
@@ -38,6 +37,13 @@ pub(super) struct FollowerProgress {
     /// Whether the broker is registered and not fenced.
     pub(super) is_alive: bool,
     is_stopping: bool,
+}
+
+/// When a fetch arrived, and the leader's log end offset at that time. A later one is greater.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+struct PastFetch {
+    received: Instant,
+    leader_end_offset: i64,
 }
 
 impl FollowerProgress {
@@ -96,10 +102,13 @@ impl FollowerProgress {
         self.unpark();
         // Under constant appends a follower never reaches the current end. It keeps pace if it
         // reaches the end as of its previous fetch.
-        let this_fetch = Some((fetch.received, leader_end_offset));
+        let this_fetch = Some(PastFetch {
+            received: fetch.received,
+            leader_end_offset,
+        });
         let mut fetches = [this_fetch, self.last_fetch].into_iter().flatten();
-        let reached = fetches.find(|(_, end)| fetch.log_end_offset >= *end);
-        self.caught_up_at = self.caught_up_at.max(reached.map(|(at, _)| at));
+        let reached = fetches.find(|it| fetch.log_end_offset >= it.leader_end_offset);
+        self.caught_up_at = self.caught_up_at.max(reached.map(|it| it.received));
         self.last_fetch = this_fetch;
         self.broker_epoch = fetch.broker_epoch;
         self.log_start_offset = fetch.log_start_offset;
@@ -125,7 +134,11 @@ impl FollowerProgress {
     fn unpark(&mut self) {
         if let Some(at) = self.parked.take().map(|it| it.fetched_at()) {
             self.caught_up_at = self.caught_up_at.max(Some(at));
-            self.last_fetch = self.last_fetch.max(Some((at, self.log_end_offset)));
+            let skipping = PastFetch {
+                received: at,
+                leader_end_offset: self.log_end_offset,
+            };
+            self.last_fetch = self.last_fetch.max(Some(skipping));
         }
     }
 
@@ -148,7 +161,7 @@ impl FollowerProgress {
     }
 
     pub(super) fn has_fetched_within(&self, span: Duration, now: Instant) -> bool {
-        let recorded = self.last_fetch.map(|(at, _)| at);
+        let recorded = self.last_fetch.map(|it| it.received);
         let latest = recorded.max(self.parked_fetch_time());
         latest.is_some_and(|at| now.saturating_duration_since(at) <= span)
     }

@@ -35,8 +35,15 @@ pub(crate) struct Leadership {
     role: Role,
     /// The number of truncations that have begun.
     truncations: u64,
-    /// The epochs in which this node was last the leader, and its high watermark at their end.
-    former_lead: Option<(RangeInclusive<LeaderEpoch>, i64)>,
+    former_lead: Option<FormerLead>,
+}
+
+/// The last time in which this node was the leader, after it has ended.
+#[derive(Debug)]
+struct FormerLead {
+    epochs: RangeInclusive<LeaderEpoch>,
+    /// The high watermark at the end of these epochs.
+    high_watermark: i64,
 }
 
 #[derive(Debug)]
@@ -146,7 +153,7 @@ impl Leadership {
     /// `epoch`, even if it no longer leads.
     pub(super) fn has_committed(&self, end_offset: i64, epoch: LeaderEpoch) -> bool {
         match &self.former_lead {
-            Some((epochs, committed)) if epochs.contains(&epoch) => *committed >= end_offset,
+            Some(lead) if lead.epochs.contains(&epoch) => lead.high_watermark >= end_offset,
             Some(_) | None => matches!(self.is_committed(end_offset, epoch), Ok(true)),
         }
     }
@@ -256,8 +263,10 @@ impl Leadership {
         // This node stops leading. Responses that still wait need to know what it had committed,
         // because as a follower its high watermark can cover other records at the same offsets.
         if let Some(leading) = self.leading().filter(|_| new.leader != self.local_node) {
-            let epochs = leading.first_epoch..=self.state.leader_epoch;
-            self.former_lead = Some((epochs, self.high_watermark));
+            self.former_lead = Some(FormerLead {
+                epochs: leading.first_epoch..=self.state.leader_epoch,
+                high_watermark: self.high_watermark,
+            });
         }
         if new.leader == NO_LEADER {
             self.role = Role::Idle;

@@ -65,5 +65,5 @@ mod leadership_test;
 
 pub(super) use self::leader_append::INLINE_BYTES;
 pub use self::leader_append::LeaderAppendError;
-pub(crate) use self::partition::Removal;
 pub use self::partition::{FetchIsolation, LogOffsetSnapshot, Partition};
+pub(crate) use self::partition::{Removal, SavedTail};

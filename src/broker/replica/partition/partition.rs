@@ -122,7 +122,7 @@ pub struct Partition {
     pub(crate) leader_high_watermark: AtomicI64,
     /// The records that were last copied to a `-stray` directory. If their truncation has to be
     /// repeated, they are not copied again.
-    pub(crate) saved_tail: Mutex<Option<Box<OffsetsAndLastEpoch>>>,
+    pub(crate) saved_tail: Mutex<Option<Box<SavedTail>>>,
     pub(super) waiters: Arc<WaitList>,
     log_end_waiters: Arc<WaitList>,
     role_changed: Notify,
@@ -149,7 +149,13 @@ pub struct Partition {
     pub(super) is_throttled: [AtomicBool; 2],
 }
 
-type OffsetsAndLastEpoch = (Range<i64>, LeaderEpoch);
+/// Records at the end of a log. The leader epoch of the last one distinguishes them from other
+/// records that later get the same offsets.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) struct SavedTail {
+    pub(crate) offsets: Range<i64>,
+    pub(crate) last_epoch: LeaderEpoch,
+}
 
 impl Partition {
     /// Creates a partition with an open log. It serves no requests until it gets a leader and ISR.

@@ -201,7 +201,7 @@ impl Partition {
             // result. The same range is then counted again, this time in remote storage.
             if !(is_local && self.is_remote(start.max(self.reader().log_start_offset()))) {
                 from = end;
-                count = count + found;
+                count += found;
             }
         }
         Ok(count)
@@ -240,7 +240,7 @@ impl Partition {
         let mut from = 0;
         loop {
             let local_start = self.reader().local_start().0;
-            let remote = self.search_remote_part((from, local_start), timestamp, deadline);
+            let remote = self.search_remote_part(from..local_start, timestamp, deadline);
             if let Some(found) = Box::pin(remote).await? {
                 return Ok(Some(found).filter(|it| it.offset < end_offset));
             }
@@ -259,10 +259,12 @@ impl Partition {
 
     async fn search_remote_part(
         self: &Arc<Self>,
-        (mut from, end): (i64, i64),
+        offsets: Range<i64>,
         timestamp: i64,
         deadline: Instant,
     ) -> Result<Option<TimestampAndOffset>, PartitionFault> {
+        let mut from = offsets.start;
+        let end = offsets.end;
         loop {
             from = from.max(self.reader().log_start_offset());
             if from >= end {

@@ -73,7 +73,7 @@ pub(super) struct Fetcher {
     /// The partitions whose place in the next request has to be decided.
     unsettled: BTreeSet<PartitionKey>,
     /// The partitions whose log start offset has risen and may not be durable yet.
-    new_starts: BTreeMap<PartitionKey, (i64, i64)>,
+    new_starts: BTreeMap<PartitionKey, LogStartChange>,
     /// The value of `BackgroundWork::offline_count` when the fetcher last looked for offline
     /// partitions.
     offline_count: u64,
@@ -87,6 +87,13 @@ pub(super) struct Fetcher {
     /// The limit of the quota when it was last asked for a grant.
     applied_limit: i64,
     worker_time: WorkerTime,
+}
+
+/// A rise of a log start offset.
+struct LogStartChange {
+    /// The offset that fetches have reported to the leader so far.
+    reported: i64,
+    new: i64,
 }
 
 struct Followed {
@@ -224,9 +231,13 @@ impl Fetcher {
         let partitions = followed.map(|it| it.partition.clone()).collect();
         let failed = self.manager.sync_log_starts(partitions).await;
         let failed = BTreeSet::from_iter(failed.iter().map(|it| it.key()));
-        self.new_starts.retain(|key, (old, new)| {
+        self.new_starts.retain(|key, change| {
             if let Some(it) = self.partitions.get_mut(key) {
-                let start = if failed.contains(key) { *old } else { *new };
+                let start = if failed.contains(key) {
+                    change.reported
+                } else {
+                    change.new
+                };
                 it.position.log_start_offset = start.min(it.partition.reader().log_start_offset());
                 self.unsettled.insert(*key);
             }
@@ -712,8 +723,10 @@ impl Fetcher {
             return self.remove_partition(key);
         };
         if position.log_start_offset > it.position.log_start_offset {
-            let old = it.position.log_start_offset;
-            self.new_starts.entry(key).or_insert((old, old)).1 = position.log_start_offset;
+            let reported = it.position.log_start_offset;
+            let new = position.log_start_offset;
+            let change = LogStartChange { reported, new };
+            self.new_starts.entry(key).or_insert(change).new = new;
         }
         it.position = position;
         it.first_fetched_offset = it.first_fetched_offset.min(position.log_end_offset);

@@ -34,12 +34,24 @@ pub(super) struct Place {
     batch_bytes: usize,
 }
 
+/// The high watermarks of the leader in two of its responses.
+#[derive(Clone, Copy, Debug)]
+struct HighWatermarks {
+    earlier: ReportedOffset,
+    last: ReportedOffset,
+}
+
+#[derive(Clone, Copy, Debug)]
+struct ReportedOffset {
+    offset: i64,
+    received: Instant,
+}
+
 /// The state of one followed partition.
 #[derive(Debug, Default)]
 pub(super) struct FollowerThrottle {
     pub(super) admission: Admission,
-    /// The leader's high watermark in an earlier response, and in the last one, with their times.
-    committed: Option<[(i64, Instant); 2]>,
+    committed: Option<HighWatermarks>,
     /// The mean size of the batches in the last granted response; 0 before it.
     batch_bytes: usize,
     /// Since when all requests have had the partition without getting its records.
@@ -57,7 +69,7 @@ impl FollowerThrottle {
     /// therefore still decides during that time, unless the high watermark rises.
     pub(super) fn keeps_pace(&self, log_end_offset: i64) -> bool {
         self.committed
-            .is_some_and(|[(before, _), _]| log_end_offset >= before)
+            .is_some_and(|it| log_end_offset >= it.earlier.offset)
     }
 
     /// Keeps the partition out of the next request until it gets a grant. A turn without records
@@ -102,14 +114,21 @@ impl FollowerThrottle {
         lag_max: Duration,
         now: Instant,
     ) {
-        let this = (records.high_watermark, now);
-        let [before, last] = self.committed.unwrap_or([this; 2]);
+        let this = ReportedOffset {
+            offset: records.high_watermark,
+            received: now,
+        };
+        let earlier = self.committed.map_or(this, |it| it.earlier);
+        let last = self.committed.map_or(this, |it| it.last);
 
         // If the high watermark stands still, the leader may be waiting for this follower. The
         // earlier response is then kept, so that the follower is not throttled while it delays
         // producers (see `keeps_pace`).
-        let may_be_awaited = this.0 == last.0 && now - before.1 <= lag_max;
-        self.committed = Some([if may_be_awaited { before } else { last }, this]);
+        let may_be_awaited = this.offset == last.offset && now - earlier.received <= lag_max;
+        self.committed = Some(HighWatermarks {
+            earlier: if may_be_awaited { earlier } else { last },
+            last: this,
+        });
         if self.admission != Admission::Granted {
             return;
         }

@@ -36,18 +36,35 @@ pub(super) type Outcome<T> = Result<(Connection, T), ClientError>;
 pub(super) type Exchange<T> = BoxFuture<'static, Outcome<T>>;
 
 pub(super) struct LeaderLink {
-    target: Arc<(FetcherId, FetcherConfig, NodeConnector)>,
+    target: Arc<Target>,
     /// `None` during a request.
     connection: Option<Connection>,
     /// The partitions of the next request.
     pub(super) session: FollowerSession,
-    set_aside: Option<(FollowerSession, MaybeDone<Exchange<FetchResponse>>)>,
+    set_aside: Option<HeldRequest>,
+}
+
+/// All that is needed to connect to the leader.
+struct Target {
+    id: FetcherId,
+    config: FetcherConfig,
+    connector: NodeConnector,
+}
+
+/// A request that was set aside, with the session to which it belongs.
+struct HeldRequest {
+    session: FollowerSession,
+    exchange: MaybeDone<Exchange<FetchResponse>>,
 }
 
 impl LeaderLink {
     pub(super) fn new(id: FetcherId, config: FetcherConfig, connector: NodeConnector) -> Self {
         Self {
-            target: Arc::new((id, config, connector)),
+            target: Arc::new(Target {
+                id,
+                config,
+                connector,
+            }),
             connection: None,
             session: FollowerSession::default(),
             set_aside: None,
@@ -68,7 +85,11 @@ impl LeaderLink {
             let mut connection = match connection {
                 Some(connection) => connection,
                 None => {
-                    let (id, config, connector) = &*target;
+                    let Target {
+                        id,
+                        config,
+                        connector,
+                    } = &*target;
                     let client = format!("broker-{}-fetcher-{}", config.fetch.follower, id.index);
                     Box::pin(connector.connect(&id.host, id.port, &client, config.timeout)).await?
                 }
@@ -93,7 +114,10 @@ impl LeaderLink {
     /// Leaves a request to its leader. Requests have no session until [`Self::resume`].
     pub(super) fn set_aside(&mut self, exchange: Exchange<FetchResponse>) {
         let session = std::mem::replace(&mut self.session, FollowerSession::sessionless());
-        self.set_aside = Some((session, MaybeDone::Future(exchange)));
+        self.set_aside = Some(HeldRequest {
+            session,
+            exchange: MaybeDone::Future(exchange),
+        });
     }
 
     pub(super) fn has_set_aside(&self) -> bool {
@@ -102,13 +126,15 @@ impl LeaderLink {
 
     /// Whether the partition waits for the request that was set aside.
     pub(super) fn is_set_aside(&self, key: PartitionKey) -> bool {
-        self.set_aside.as_ref().is_some_and(|it| it.0.contains(key))
+        self.set_aside
+            .as_ref()
+            .is_some_and(|it| it.session.contains(key))
     }
 
     /// Waits until a request that was set aside has ended.
     pub(super) async fn wait_for_set_aside(&mut self) {
         match &mut self.set_aside {
-            Some((_, exchange)) => exchange.await,
+            Some(HeldRequest { exchange, .. }) => exchange.await,
             None => pending().await,
         }
     }
@@ -119,7 +145,7 @@ impl LeaderLink {
         &mut self,
         displaced: &mut impl Extend<PartitionKey>,
     ) -> Option<Outcome<FetchResponse>> {
-        let (_, exchange) = self.set_aside.as_mut()?;
+        let exchange = &mut self.set_aside.as_mut()?.exchange;
         let outcome = std::pin::Pin::new(exchange).take_output()?;
         self.restore_session(displaced);
         Some(outcome)
@@ -128,7 +154,7 @@ impl LeaderLink {
     /// Removes a partition from all requests from now on.
     pub(super) fn remove(&mut self, key: PartitionKey) {
         self.session.remove(key);
-        if let Some((session, _)) = &mut self.set_aside {
+        if let Some(HeldRequest { session, .. }) = &mut self.set_aside {
             session.remove(key);
         }
     }
@@ -139,7 +165,7 @@ impl LeaderLink {
         if self
             .set_aside
             .as_ref()
-            .is_some_and(|it| it.0.leader_has(key))
+            .is_some_and(|it| it.session.leader_has(key))
         {
             self.restore_session(displaced);
         }
@@ -149,7 +175,7 @@ impl LeaderLink {
     }
 
     fn restore_session(&mut self, displaced: &mut impl Extend<PartitionKey>) {
-        if let Some((session, _)) = self.set_aside.take() {
+        if let Some(HeldRequest { session, .. }) = self.set_aside.take() {
             displaced.extend(std::mem::replace(&mut self.session, session).partitions());
         }
     }

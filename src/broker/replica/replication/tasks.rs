@@ -70,6 +70,15 @@ struct Fetchers {
     basis: Option<(Brokers, i32)>,
 }
 
+/// Selects the fetcher of a partition. Unlike a [`FetcherId`], it stays the same when the leader
+/// restarts or changes its address.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct FetcherKey {
+    leader: NodeId,
+    index: u32,
+    dir: DirectoryId,
+}
+
 impl Fetchers {
     async fn follow_metadata(&mut self) {
         let mut images = self.manager.effective_image.subscribe();
@@ -94,7 +103,11 @@ impl Fetchers {
         // A fetcher without partitions stays, so that it replaces its fetch session later instead
         // of occupying another one.
         self.running.retain(|id, fetcher| {
-            let key = (id.leader, id.index, id.dir);
+            let key = FetcherKey {
+                leader: id.leader,
+                index: id.index,
+                dir: id.dir,
+            };
             let is_current = fetcher_id(key, listener, image).as_ref() == Some(id);
             if is_current {
                 fetcher.send_modify(|it| {
@@ -111,7 +124,7 @@ impl Fetchers {
         for (key, partitions) in followed {
             let Some(id) = fetcher_id(key, listener, image) else {
                 error!(
-                    leader = key.0.0,
+                    leader = key.leader.0,
                     listener, "cannot fetch from a leader that lacks the inter-broker listener"
                 );
                 continue;
@@ -133,7 +146,7 @@ impl Fetchers {
         image: &MetadataImage,
         fetchers: i32,
         among: Option<&HashSet<PartitionKey>>,
-    ) -> BTreeMap<(NodeId, u32, DirectoryId), AssignedPartitions> {
+    ) -> BTreeMap<FetcherKey, AssignedPartitions> {
         let mut followed = BTreeMap::<_, AssignedPartitions>::new();
         let node = self.manager.node;
         let brokers = &image.brokers;
@@ -163,7 +176,11 @@ impl Fetchers {
                 let index = dirs_before
                     .wrapping_mul(fetchers.max(1).unsigned_abs())
                     .wrapping_add(fetcher_index(&partition, fetchers));
-                let fetcher = (state.leader, index, dir.id());
+                let fetcher = FetcherKey {
+                    leader: state.leader,
+                    index,
+                    dir: dir.id(),
+                };
                 let assigned = followed.entry(fetcher).or_default();
                 assigned.insert(partition.key(), (partition, state.leader_epoch));
             }
@@ -173,7 +190,7 @@ impl Fetchers {
 }
 
 fn fetcher_id(
-    (leader, index, dir): (NodeId, u32, DirectoryId),
+    FetcherKey { leader, index, dir }: FetcherKey,
     listener: &str,
     image: &MetadataImage,
 ) -> Option<FetcherId> {
@@ -236,12 +253,12 @@ mod tests {
         let empty =
             FetcherAssignment::new(AssignedPartitions::new(), image.features.metadata_version());
         let (sender, assignment) = watch::channel(empty);
-        let id = fetcher_id(
-            (LEADER, 0, manager.dirs.dirs()[0].id()),
-            "PLAINTEXT",
-            &image,
-        )
-        .unwrap();
+        let key = FetcherKey {
+            leader: LEADER,
+            index: 0,
+            dir: manager.dirs.dirs()[0].id(),
+        };
+        let id = fetcher_id(key, "PLAINTEXT", &image).unwrap();
         fetchers.running.insert(id, sender);
         fetchers.assign_partitions(&image);
         assert_eq!(assignment.borrow().take_changes().len(), 1000);

@@ -11,7 +11,7 @@ use std::sync::atomic::Ordering;
 use super::fetch_state::Truncation;
 use crate::fault::{FollowerFault, PartitionFault};
 use crate::manager::ReplicaManager;
-use crate::partition::Partition;
+use crate::partition::{Partition, SavedTail};
 use barnabas_base::LeaderEpoch;
 use barnabas_base::logging::{info, warn};
 use barnabas_log::dirs::log_dir::LogDir;
@@ -150,7 +150,10 @@ impl Partition {
     ) -> Result<(), FollowerFault> {
         if let (&Truncation::To(offset), Some(last_epoch)) = (truncation, position.last_epoch)
             && self.may_be_committed(position, truncation)
-            && let wanted = (offset..position.log_end_offset, last_epoch)
+            && let wanted = (SavedTail {
+                offsets: offset..position.log_end_offset,
+                last_epoch,
+            })
             && self.saved_tail.lock().as_deref() != Some(&wanted)
         {
             let log = self.log.lock();

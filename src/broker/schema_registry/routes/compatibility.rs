@@ -34,7 +34,7 @@ pub(super) fn test(call: &Call<'_>, subject: &str, version: Option<Option<i32>>)
         .parse(call, &config, false)
         .and_then(|it| it.flaw.map_or(it.schema, Err));
     let problems = match parsed {
-        Ok(schema) => problems(state, (&schema, &draft.annotations), earlier, &config)?,
+        Ok(schema) => problems(state, &schema, &draft.annotations, earlier, &config)?,
         Err(error) if is_verbose => vec![error.message],
         Err(error) => return Err(error),
     };
@@ -46,7 +46,8 @@ pub(super) fn test(call: &Call<'_>, subject: &str, version: Option<Option<i32>>)
 /// The problems with the first of the `earlier` versions that has any.
 pub(super) fn problems(
     state: &State,
-    (schema, annotations): (&Schema, &Annotations),
+    schema: &Schema,
+    annotations: &Annotations,
     mut earlier: Vec<&Version>,
     config: &Config,
 ) -> Result<Vec<String>> {

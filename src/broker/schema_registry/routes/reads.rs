@@ -282,37 +282,40 @@ pub(super) fn versions_of_id(call: &Call<'_>, id: i32) -> Result<Done> {
     Ok(Json::from_iter(items).into())
 }
 
-/// An import can give one schema several ids. Those that the caller may see are first.
-fn ids_with(call: &Call<'_>, guid: &str) -> Vec<(bool, i32)> {
+/// An id of a schema. Sorting puts those first that the caller may see.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct FoundId {
+    is_hidden: bool,
+    id: i32,
+}
+
+/// The ids of the schema with this GUID, sorted. An import can give one schema several ids.
+fn ids_with(call: &Call<'_>, guid: &str) -> Vec<FoundId> {
     let ids = Uuid::try_parse(guid)
         .into_iter()
         .flat_map(|it| call.state.ids_with_guid(it.into_bytes()));
-    let mut ids: Vec<_> = ids
-        .map(|id| {
-            (
-                readable_through(call, call.state.uses(id, true)).is_none(),
-                id,
-            )
-        })
-        .collect();
+    let found = |id| FoundId {
+        is_hidden: readable_through(call, call.state.uses(id, true)).is_none(),
+        id,
+    };
+    let mut ids: Vec<_> = ids.map(found).collect();
     ids.sort_unstable();
     ids
 }
 
 pub(super) fn by_guid(call: &Call<'_>, guid: &str) -> Result<Done> {
-    let (_, id) = *ids_with(call, guid)
-        .first()
-        .ok_or_else(|| Error::no_schema(guid))?;
+    let ids = ids_with(call, guid);
+    let id = ids.first().ok_or_else(|| Error::no_schema(guid))?.id;
     let (content, through) = visible(call, id)?;
     Ok(Done::from(with_content(call, Json::object([]), content)?).showing(through))
 }
 
 pub(super) fn ids_of_guid(call: &Call<'_>, guid: &str) -> Result<Done> {
-    let ids = ids_with(call, guid)
-        .into_iter()
-        .filter(|(is_hidden, _)| !is_hidden);
+    let ids = ids_with(call, guid).into_iter().filter(|it| !it.is_hidden);
     Ok(
-        Json::from_iter(ids.map(|it| Json::object([("context", ".".into()), ("id", it.1.into())])))
-            .into(),
+        Json::from_iter(
+            ids.map(|it| Json::object([("context", ".".into()), ("id", it.id.into())])),
+        )
+        .into(),
     )
 }

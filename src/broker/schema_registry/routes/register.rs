@@ -130,7 +130,7 @@ pub(super) fn register(call: &Call<'_>, subject: &str) -> Result<Done> {
             "Version is not one more than previous version",
         ));
     }
-    let content = checked(call, subject, &parsed, annotations, (&config, is_import))?;
+    let content = checked(call, subject, &parsed, annotations, &config, is_import)?;
     let mark = parsed
         .forms
         .is_descriptor()
@@ -138,7 +138,8 @@ pub(super) fn register(call: &Call<'_>, subject: &str) -> Result<Done> {
     add(
         call,
         subject,
-        (number, draft.id),
+        number,
+        draft.id,
         content,
         Vec::from_iter(mark),
     )
@@ -182,7 +183,8 @@ fn checked(
     subject: &str,
     parsed: &Parsed,
     annotations: Annotations,
-    (config, is_import): (&Config, bool),
+    config: &Config,
+    is_import: bool,
 ) -> Result<Content> {
     if let Some(flaw) = &parsed.flaw {
         return Err(flaw.clone());
@@ -193,8 +195,7 @@ fn checked(
     } else if !is_import {
         let schema = parsed.schema.as_ref().map_err(Error::clone)?;
         let earlier = call.state.newest_first(subject, false).collect();
-        let problems =
-            compatibility::problems(call.state, (schema, &annotations), earlier, config)?;
+        let problems = compatibility::problems(call.state, schema, &annotations, earlier, config)?;
         if !problems.is_empty() {
             return Err(Error::incompatible(subject, problems.join(", ")));
         }
@@ -205,7 +206,8 @@ fn checked(
 fn add(
     call: &Call<'_>,
     subject: &str,
-    (number, id): (i32, Option<i32>),
+    number: i32,
+    id: Option<i32>,
     content: Content,
     other_fields: Vec<(String, Json)>,
 ) -> Result<Done> {

@@ -46,13 +46,31 @@ pub(crate) struct State {
     pub ids: HashMap<i32, Registered>,
     by_guid: BTreeSet<(Hash, i32)>,
     by_fingerprint: BTreeSet<(u64, i32)>,
-    /// Each referenced subject and version, with an id that refers to it.
-    referrers: BTreeSet<(String, i32, i32)>,
+    referrers: BTreeSet<Referrer>,
     configs: HashMap<Option<String>, Object>,
     modes: HashMap<Option<String>, String>,
     /// The bytes of keys that older or other registries have written in another way.
     spellings: HashMap<Key, Vec<Vec<u8>>>,
     pub highest_id: i32,
+}
+
+/// A reference of the schema with `id` to a version of a subject. The fields are in this order so
+/// that the references to one version form a range.
+#[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
+struct Referrer {
+    subject: String,
+    version: i32,
+    id: i32,
+}
+
+impl Referrer {
+    fn new(reference: &Reference, id: i32) -> Self {
+        Self {
+            subject: reference.subject.clone(),
+            version: reference.version,
+            id,
+        }
+    }
 }
 
 /// Why a record has no effect, or not the whole.
@@ -219,12 +237,8 @@ impl State {
         let registered = self.ids.entry(id).or_insert_with(|| {
             self.by_guid.insert((content.guid, id));
             self.by_fingerprint.insert((content.fingerprint, id));
-            self.referrers.extend(
-                content
-                    .references
-                    .iter()
-                    .map(|it| (it.subject.clone(), it.version, id)),
-            );
+            self.referrers
+                .extend(content.references.iter().map(|it| Referrer::new(it, id)));
             Registered {
                 content: content.clone(),
                 uses: BTreeSet::new(),
@@ -265,7 +279,7 @@ impl State {
             self.by_guid.remove(&(content.guid, id));
             self.by_fingerprint.remove(&(content.fingerprint, id));
             for it in &content.references {
-                self.referrers.remove(&(it.subject.clone(), it.version, id));
+                self.referrers.remove(&Referrer::new(it, id));
             }
         }
     }
@@ -369,10 +383,14 @@ impl State {
         subject: &str,
         number: i32,
     ) -> impl Iterator<Item = i32> + use<'_> {
-        let bound = |id| (subject.to_owned(), number, id);
+        let bound = |id| Referrer {
+            subject: subject.to_owned(),
+            version: number,
+            id,
+        };
         self.referrers
             .range(bound(i32::MIN)..=bound(i32::MAX))
-            .map(|it| it.2)
+            .map(|it| it.id)
     }
 
     pub(crate) fn config(&self, subject: Option<&str>) -> Option<&Object> {

@@ -105,7 +105,7 @@ impl SharePartition {
             .filter(|(loser, _)| **loser == *member);
         let mut lost: Vec<_> = lost.map(|(_, offsets)| offsets.clone()).collect();
         lost.sort_unstable_by_key(|it| it.start);
-        let checked = batches.try_for_each(|it| self.check_batch((member, &lost), it, &mut parts));
+        let checked = batches.try_for_each(|it| self.check_batch(member, &lost, it, &mut parts));
         if checked.is_err() {
             parts.retain(|(_, kind)| *kind == AcknowledgeType::Renew);
         }
@@ -139,7 +139,8 @@ impl SharePartition {
     /// ranges that it has `lost` are ascending and disjoint.
     fn check_batch(
         &self,
-        (member, lost): (&str, &[Range<i64>]),
+        member: &str,
+        lost: &[Range<i64>],
         batch: &AcknowledgementBatch,
         parts: &mut Vec<Part>,
     ) -> Result<(), Refusal> {

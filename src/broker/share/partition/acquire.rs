@@ -56,7 +56,7 @@ impl SharePartition {
         for entry in self.acquirable() {
             let taken = entry.len().min(left);
             end = entry.offsets.start + taken;
-            left = left - taken;
+            left -= taken;
             if left == 0 {
                 break;
             }

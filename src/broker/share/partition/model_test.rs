@@ -211,7 +211,7 @@ impl World {
             record.lock = Some((member, self.story.now + LOCK));
             history.deliveries += 1;
             next = offset + 1;
-            total = total + 1;
+            total += 1;
         }
         assert!(total < max_records + if is_exact { 1 } else { BATCH_MAX });
         // A fetch may archive what no member can get.

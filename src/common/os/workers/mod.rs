@@ -79,9 +79,17 @@ struct WorkerState {
     thread: Arc<WorkerThread>,
     /// The tasks by their address.
     tasks: FastMap<usize, Weak<Task>>,
-    /// The poll that the thread was in at a check, and the time of that check.
-    seen_poll: Option<(u64, Instant)>,
+    seen_poll: Option<SeenPoll>,
     busy_time_of_former_threads: Duration,
+}
+
+/// The poll that a thread was in at a check.
+#[derive(Debug)]
+struct SeenPoll {
+    /// The value of [`WorkerThread::polls`].
+    number: u64,
+    /// The time of the first check that has found this value.
+    since: Instant,
 }
 
 /// A thread of a worker, with its runtime. It has cache lines of its own, because each poll writes
@@ -417,11 +425,15 @@ impl WorkerState {
         // is enough, because replacing a thread that is not blocked does no harm.
         let poll = self.thread.polls.load(Ordering::Relaxed);
         let now = clock::now();
-        self.seen_poll.take_if(|(seen, _)| *seen != poll);
+        self.seen_poll.take_if(|it| it.number != poll);
         if poll.is_multiple_of(2) {
             return Duration::ZERO;
         }
-        now - self.seen_poll.get_or_insert((poll, now)).1
+        let seen = SeenPoll {
+            number: poll,
+            since: now,
+        };
+        now - self.seen_poll.get_or_insert(seen).since
     }
 
     fn busy_time(&self) -> Duration {
