@@ -310,14 +310,20 @@ mod tests {
     fn only_the_records_of_aborted_transactions_are_marked() {
         let dir = TempDir::new();
         let mut log = open_crashed(dir.path(), LogConfig::default());
-        append(&mut log, &producer_batch(1, 0, 1, true));
+        append(&mut log, &producer_batch(1).transactional().records(1));
         append_marker(&mut log, 1, true);
-        append(&mut log, &producer_batch(1, 1, 1, true));
-        append(&mut log, &producer_batch(2, 0, 1, true));
+        append(
+            &mut log,
+            &producer_batch(1).transactional().sequence(1).records(1),
+        );
+        append(&mut log, &producer_batch(2).transactional().records(1));
         append(&mut log, &batch(1, 1));
         append_marker(&mut log, 1, false);
         append_marker(&mut log, 2, true);
-        append(&mut log, &producer_batch(1, 2, 1, true));
+        append(
+            &mut log,
+            &producer_batch(1).transactional().sequence(2).records(1),
+        );
         append_marker(&mut log, 1, true);
         let list = log.reader().list_batches(&range(0..9, 99, 99_999));
         let batches = list.unwrap().unwrap().batches;

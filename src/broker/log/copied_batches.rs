@@ -185,7 +185,13 @@ mod tests {
                 .map(|dir| open_crashed(dir.path(), config.clone()));
             for n in 0..90 {
                 let (records, context) = match n % 15 {
-                    3 => (producer_batch(7, n / 15, 1, true), client_append(n / 40)),
+                    3 => (
+                        producer_batch(7)
+                            .transactional()
+                            .sequence(n / 15)
+                            .records(1),
+                        client_append(n / 40),
+                    ),
                     9 => (marker_batch(7, false), coordinator_append(n / 40)),
                     _ => (batch(2, 20), client_append(n / 40)),
                 };

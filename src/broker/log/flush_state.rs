@@ -293,11 +293,20 @@ mod tests {
 
     #[test]
     fn flush_messages_and_flush_ms_decide_when_records_must_be_durable() {
-        let max = i64::MAX;
-        assert_eq!(flush_deadline(5, max, max), FlushDeadline::NoDeadline);
-        assert_eq!(flush_deadline(0, 1, 5), FlushDeadline::NoDeadline);
-        assert_eq!(flush_deadline(1, 1, max), FlushDeadline::Immediate);
-        assert_eq!(flush_deadline(9, 10, 5), FlushDeadline::WithinMs(5));
-        assert_eq!(flush_deadline(10, 10, 5), FlushDeadline::Immediate);
+        let with_options = |flush_messages, flush_ms| {
+            move |unflushed| flush_deadline(unflushed, flush_messages, flush_ms)
+        };
+        let by_default = with_options(i64::MAX, i64::MAX);
+        assert_eq!(by_default(5), FlushDeadline::NoDeadline);
+
+        let each_record = with_options(1, i64::MAX);
+        assert_eq!(each_record(1), FlushDeadline::Immediate);
+
+        let each_record_or_5_ms = with_options(1, 5);
+        assert_eq!(each_record_or_5_ms(0), FlushDeadline::NoDeadline);
+
+        let ten_records_or_5_ms = with_options(10, 5);
+        assert_eq!(ten_records_or_5_ms(9), FlushDeadline::WithinMs(5));
+        assert_eq!(ten_records_or_5_ms(10), FlushDeadline::Immediate);
     }
 }

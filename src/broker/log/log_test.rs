@@ -254,14 +254,14 @@ fn a_refused_batch_changes_nothing() {
 fn a_retry_is_answered_with_its_first_offset() {
     let dir = TempDir::new();
     let mut log = open_crashed(dir.path(), LogConfig::default());
-    append(&mut log, &producer_batch(7, 0, 2, false));
-    append(&mut log, &producer_batch(7, 2, 2, false));
+    append(&mut log, &producer_batch(7).records(2));
+    append(&mut log, &producer_batch(7).sequence(2).records(2));
     for mut log in [log, open_crashed(dir.path(), LogConfig::default())] {
-        let again = append(&mut log, &producer_batch(7, 0, 2, false));
+        let again = append(&mut log, &producer_batch(7).records(2));
         assert!(again.is_duplicate);
         assert_eq!((again.first_offset, again.last_offset), (0, 1));
         assert_eq!(again.log_append_time_ms, 1001);
-        let gap = producer_batch(7, 5, 1, false);
+        let gap = producer_batch(7).sequence(5).records(1);
         assert_eq!(refused(&mut log, &gap), ErrorCode::OutOfOrderSequenceNumber);
         assert_eq!(log.log_end_offset(), 4);
     }
@@ -272,7 +272,7 @@ fn a_retry_is_answered_with_its_first_offset() {
 fn after_a_clean_stop_only_a_retry_of_the_last_batch_is_recognized() {
     let dir = TempDir::new();
     let mut log = open_crashed(dir.path(), LogConfig::default());
-    let [first, last] = [0, 2].map(|sequence| producer_batch(7, sequence, 2, false));
+    let [first, last] = [0, 2].map(|sequence| producer_batch(7).sequence(sequence).records(2));
     append(&mut log, &first);
     append(&mut log, &last);
     log.close().unwrap();
@@ -302,15 +302,17 @@ fn only_producers_that_were_silent_for_half_an_hour_are_forgotten_early() {
         ids
     };
     // All records have timestamps from 1970, and producer 3 has an open transaction.
-    (1..=3).for_each(|id| _ = append(&mut log, &producer_batch(id, 0, 1, id == 3)));
+    append(&mut log, &producer_batch(1).records(1));
+    append(&mut log, &producer_batch(2).records(1));
+    append(&mut log, &producer_batch(3).transactional().records(1));
     assert_eq!(remembered_at(&mut log, 0), [1, 2, 3]);
-    append(&mut log, &producer_batch(2, 1, 1, false));
+    append(&mut log, &producer_batch(2).sequence(1).records(1));
     assert_eq!(remembered_at(&mut log, 29), [1, 2, 3]);
     assert_eq!(remembered_at(&mut log, 30), [2, 3]);
     assert_eq!(remembered_at(&mut log, 60), [2, 3]);
     assert_eq!(remembered_at(&mut log, 89), [2, 3]);
     assert_eq!(remembered_at(&mut log, 90), [3]);
-    assert!(!append(&mut log, &producer_batch(1, 1, 1, false)).is_duplicate);
+    assert!(!append(&mut log, &producer_batch(1).sequence(1).records(1)).is_duplicate);
 }
 
 #[test]
@@ -321,7 +323,7 @@ fn a_deleted_segment_is_not_taken_for_one_without_aborted_transactions() {
         ..LogConfig::default()
     };
     let mut log = open_crashed(dir.path(), config);
-    append(&mut log, &producer_batch(7, 0, 1, true));
+    append(&mut log, &producer_batch(7).transactional().records(1));
     append_marker(&mut log, 7, false);
     for _ in 0..4 {
         append(&mut log, &batch(1, 1));
@@ -338,7 +340,7 @@ fn the_last_stable_offset_waits_until_the_marker_is_replicated() {
     let dir = TempDir::new();
     let mut log = open_crashed(dir.path(), LogConfig::default());
     append(&mut log, &batch(2, 1));
-    append(&mut log, &producer_batch(7, 0, 2, true));
+    append(&mut log, &producer_batch(7).transactional().records(2));
     append(&mut log, &batch(1, 1));
     let reader = log.reader();
     assert_eq!(reader.last_stable_offset(5), 2);
@@ -391,7 +393,7 @@ fn a_follower_appends_the_batches_of_its_leader_and_truncates_others() {
     let leader_dir = TempDir::new();
     let mut leader = open_crashed(leader_dir.path(), LogConfig::default());
     for epoch in [0, 0, 2, 2, 5] {
-        let sent = producer_batch(3, 0, 1, false);
+        let sent = producer_batch(3).records(1);
         leader.append(&sent, client_append(epoch)).ok();
         leader.append(&batch(2, 30), client_append(epoch)).unwrap();
     }
@@ -434,7 +436,7 @@ fn a_log_can_be_truncated_at_every_offset() {
     let dir = TempDir::new();
     let mut log = open_crashed(dir.path(), small_segments());
     for n in 0..30 {
-        append(&mut log, &producer_batch(7, n * 2, 2, false));
+        append(&mut log, &producer_batch(7).sequence(n * 2).records(2));
         append(&mut log, &batch(1, 60));
     }
     let all = read_batches(&log.reader());
@@ -510,7 +512,7 @@ fn after_a_clean_shutdown_nothing_is_recovered() {
     for _ in 0..40 {
         append(&mut log, &batch(2, 100));
     }
-    append(&mut log, &producer_batch(7, 0, 1, true));
+    append(&mut log, &producer_batch(7).transactional().records(1));
     log.close().unwrap();
     let wanted = read_batches(&log.reader());
     let stable = log.reader().last_stable_offset(81);
@@ -594,7 +596,7 @@ fn an_append_that_fails_halfway_leaves_no_trace() {
         Disk.rename(&path, &aside).unwrap();
         Disk.create_dir_all(&path).unwrap();
         for n in 0..20 {
-            let sent = producer_batch(n, 0, 2, true);
+            let sent = producer_batch(n).transactional().records(2);
             assert!(matches!(
                 log.append(&sent, client_append(0)),
                 Err(AppendError::Fault(_))

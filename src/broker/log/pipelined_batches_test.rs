@@ -36,13 +36,13 @@ fn random_batch(rng: &mut TestRng, sequences: &mut [i32; 2]) -> Bytes {
     let next = &mut sequences[producer];
     match rng.next_below(16) {
         0 | 1 => batch(2, 20),
-        2 => producer_batch(id, (*next - 2).max(0), 2, false),
-        3 => producer_batch(id, *next + 2, 2, false),
-        4 => producer_batch(9, 0, 1, true),
-        5 => producer_batch(9, 1, 1, false),
+        2 => producer_batch(id).sequence((*next - 2).max(0)).records(2),
+        3 => producer_batch(id).sequence(*next + 2).records(2),
+        4 => producer_batch(9).transactional().records(1),
+        5 => producer_batch(9).sequence(1).records(1),
         _ => {
             *next += 2;
-            producer_batch(id, *next - 2, 2, false)
+            producer_batch(id).sequence(*next - 2).records(2)
         }
     }
 }
@@ -87,8 +87,10 @@ fn results_and_files_equal_those_of_single_appends() {
 fn offsets_of(sequences: &[i32], failure: Option<Failure>, stops: bool) -> (Vec<i64>, usize) {
     let dir = TempDir::new();
     let mut log = open_crashed(dir.path(), LogConfig::default());
-    append(&mut log, &producer_batch(7, 0, 1, false));
-    let records = sequences.iter().map(|n| producer_batch(7, *n, 1, false));
+    append(&mut log, &producer_batch(7).records(1));
+    let records = sequences
+        .iter()
+        .map(|n| producer_batch(7).sequence(*n).records(1));
     let records: Vec<_> = records.collect();
     sim_disk::start_recording_in(dir.path()).unwrap();
     if let Some(failure) = failure {

@@ -136,16 +136,24 @@ mod tests {
 
     const NOW: i64 = 1_000_000;
 
-    /// Each append has a leader epoch, an offset and the sum of the jumps before it.
-    fn runs(appends: &[(i32, i64, i64)]) -> Runs {
-        let mut runs = Runs::default();
-        for (epoch, first_offset, jumps_ms) in appends.iter().copied() {
-            runs.add(Run {
-                epoch: LeaderEpoch(epoch),
-                first_offset,
-                jumps_ms,
-            });
+    /// Records that the leader in `epoch` appends at `first_offset`, before any jump.
+    fn append(epoch: i32, first_offset: i64) -> Run {
+        Run {
+            epoch: LeaderEpoch(epoch),
+            first_offset,
+            jumps_ms: 0,
         }
+    }
+
+    impl Run {
+        fn after_jumps_ms(self, jumps_ms: i64) -> Self {
+            Self { jumps_ms, ..self }
+        }
+    }
+
+    fn runs(appends: &[Run]) -> Runs {
+        let mut runs = Runs::default();
+        appends.iter().for_each(|it| runs.add(*it));
         runs
     }
 
@@ -165,7 +173,12 @@ mod tests {
 
     #[test]
     fn a_record_ages_only_by_the_jumps_after_its_append() {
-        let runs = runs(&[(0, 5, 100), (0, 6, 100), (0, 8, 300), (1, 9, 300)]);
+        let runs = runs(&[
+            append(0, 5).after_jumps_ms(100),
+            append(0, 6).after_jumps_ms(100),
+            append(0, 8).after_jumps_ms(300),
+            append(1, 9).after_jumps_ms(300),
+        ]);
         assert_eq!(runs.0.len(), 3);
         let ages = ages(&[(0, 0), (1, 9)], runs);
         assert_eq!(added(&ages, [4, 5, 7, 8, 19]), [1000, 900, 900, 700, 700]);
@@ -179,19 +192,38 @@ mod tests {
 
     #[test]
     fn the_appends_of_a_replaced_leader_change_no_age() {
-        let ages = ages(&[(0, 0), (1, 5)], runs(&[(1, 9, 100), (0, 5, 1000)]));
+        let ages = ages(
+            &[(0, 0), (1, 5)],
+            runs(&[
+                append(1, 9).after_jumps_ms(100),
+                append(0, 5).after_jumps_ms(1000),
+            ]),
+        );
         assert_eq!(added(&ages, [4, 5, 9]), [1000, 1000, 900]);
     }
 
     #[test]
     fn the_records_of_a_new_topic_with_the_same_name_are_new() {
-        let ages = ages(&[(0, 0)], runs(&[(0, 5, 100), (0, 9, 700), (0, 0, 700)]));
+        let ages = ages(
+            &[(0, 0)],
+            runs(&[
+                append(0, 5).after_jumps_ms(100),
+                append(0, 9).after_jumps_ms(700),
+                append(0, 0).after_jumps_ms(700),
+            ]),
+        );
         assert_eq!(added(&ages, [0, 6, 9]), [300; 3]);
     }
 
     #[test]
     fn a_deleted_record_keeps_its_age() {
-        let ages = ages(&[(1, 15)], runs(&[(0, 5, 100), (1, 9, 300)]));
+        let ages = ages(
+            &[(1, 15)],
+            runs(&[
+                append(0, 5).after_jumps_ms(100),
+                append(1, 9).after_jumps_ms(300),
+            ]),
+        );
         assert_eq!(added(&ages, [4, 5, 9]), [1000, 900, 700]);
     }
 }

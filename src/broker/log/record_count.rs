@@ -103,14 +103,20 @@ mod tests {
         let dir = TempDir::new();
         let mut log = open_crashed(dir.path(), LogConfig::default());
         append(&mut log, &batch(3, 1));
-        append(&mut log, &producer_batch(7, 0, 2, true));
-        append(&mut log, &producer_batch(8, 0, 1, true));
+        append(&mut log, &producer_batch(7).transactional().records(2));
+        append(&mut log, &producer_batch(8).transactional().records(1));
         append_marker(&mut log, 7, false);
         log.roll(7, NOW).unwrap();
         append_marker(&mut log, 8, true);
-        append(&mut log, &producer_batch(7, 2, 1, true));
+        append(
+            &mut log,
+            &producer_batch(7).transactional().sequence(2).records(1),
+        );
         append_marker(&mut log, 7, true);
-        append(&mut log, &producer_batch(7, 3, 4, true));
+        append(
+            &mut log,
+            &producer_batch(7).transactional().sequence(3).records(4),
+        );
         append_marker(&mut log, 7, false);
         let count = |offsets| log.reader().count_records(offsets, u64::MAX).unwrap();
         let counts = [-1..15, 1..15, 1..2, 4..15, 6..15, 9..15, 99..100].map(count);

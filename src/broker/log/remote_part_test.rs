@@ -37,7 +37,7 @@ fn filled(dir: &Path) -> Log {
     let mut log = open_crashed(dir, tiered());
     for epoch in 0..4 {
         log.append(&batch(5, 10), client_append(epoch)).unwrap();
-        let of_producer = producer_batch(7, 5 * epoch, 5, false);
+        let of_producer = producer_batch(7).sequence(5 * epoch).records(5);
         log.append(&of_producer, client_append(epoch)).unwrap();
         log.roll(log.log_end_offset(), NOW).unwrap();
     }
@@ -179,7 +179,7 @@ fn no_power_loss_during_a_local_deletion_moves_the_start_or_leaves_a_gap() {
         let expected = (local_start / 10 * 10..40).step_by(10);
         assert_eq!(Vec::from_iter(bases), Vec::from_iter(expected));
         assert_eq!(log.reader().epoch_at(start), Some(LeaderEpoch(0)));
-        let repeated = log.append(&producer_batch(7, 15, 5, false), client_append(3));
+        let repeated = log.append(&producer_batch(7).sequence(15).records(5), client_append(3));
         assert!(repeated.unwrap().is_duplicate);
     });
 }
@@ -210,7 +210,7 @@ fn a_log_continues_a_history_completely_or_not_at_all() {
         }
         assert_eq!([start, local_start, end], [12, 30, 30]);
         assert_eq!(log.epochs.entries(), [(1, 12), (2, 20)]);
-        let repeated = log.append(&producer_batch(7, 10, 5, false), client_append(2));
+        let repeated = log.append(&producer_batch(7).sequence(10).records(5), client_append(2));
         assert!(repeated.unwrap().is_duplicate);
     });
 }
@@ -234,7 +234,13 @@ fn the_chunks_of_a_segment_give_its_batches_and_aborted_transactions_back() {
     let cache = TempDir::new();
     let mut log = open_crashed(dir.path(), tiered());
     for sequence in 0..4 {
-        append(&mut log, &producer_batch(9, sequence, 1, true));
+        append(
+            &mut log,
+            &producer_batch(9)
+                .transactional()
+                .sequence(sequence)
+                .records(1),
+        );
         append(&mut log, &batch(2, 30));
     }
     let batches = read_batches(&log.reader());

@@ -201,14 +201,43 @@ pub fn batch(count: usize, value_len: usize) -> Bytes {
     repeated(BatchBuilder::new(0), count, &vec![b'v'; value_len])
 }
 
-/// Creates a batch of an idempotent or transactional producer.
-pub fn producer_batch(id: i64, sequence: i32, count: usize, transactional: bool) -> Bytes {
-    let builder = if transactional {
-        transaction(id, sequence)
-    } else {
-        BatchBuilder::new(0).producer(id, 0, sequence)
-    };
-    repeated(builder, count, b"v")
+/// Starts to describe a batch of an idempotent producer, which begins with sequence 0.
+pub fn producer_batch(producer_id: i64) -> ProducerBatchBuilder {
+    ProducerBatchBuilder {
+        producer_id,
+        sequence: 0,
+        is_transactional: false,
+    }
+}
+
+/// The producer's part of a batch, which [`Self::records`] completes.
+pub struct ProducerBatchBuilder {
+    producer_id: i64,
+    sequence: i32,
+    is_transactional: bool,
+}
+
+impl ProducerBatchBuilder {
+    pub fn sequence(self, sequence: i32) -> Self {
+        Self { sequence, ..self }
+    }
+
+    pub fn transactional(self) -> Self {
+        Self {
+            is_transactional: true,
+            ..self
+        }
+    }
+
+    /// Creates the batch with this number of records.
+    pub fn records(self, count: usize) -> Bytes {
+        let builder = if self.is_transactional {
+            transaction(self.producer_id, self.sequence)
+        } else {
+            BatchBuilder::new(0).producer(self.producer_id, 0, self.sequence)
+        };
+        repeated(builder, count, b"v")
+    }
 }
 
 /// Starts to build a batch of a transactional producer.

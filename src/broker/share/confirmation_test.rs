@@ -81,9 +81,11 @@ impl Leader {
         let settings = ShareSettings::of(&image, node.options.startup_config(), "g");
         let loaded = LoadedPartition::new(
             "g".into(),
-            replica, LeaderEpoch(0),
+            replica,
+            LeaderEpoch(0),
             Arc::new(settings),
-            Arc::new(services), Arc::default(),
+            Arc::new(services),
+            Arc::default(),
         );
         loaded.serve(&StoredState {
             state_epoch: 1,

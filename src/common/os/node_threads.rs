@@ -185,8 +185,14 @@ mod tests {
     use crate::tasks::{self, Tasks};
     use crate::workers::WorkerPool;
 
+    struct TestNode {
+        node: Arc<NodeThreads>,
+        ask: mpsc::Sender<()>,
+        answers: mpsc::Receiver<NodeId>,
+    }
+
     /// Starts a node whose worker answers each question with the id of its node.
-    fn start() -> (Arc<NodeThreads>, mpsc::Sender<()>, mpsc::Receiver<NodeId>) {
+    fn start() -> TestNode {
         let node = NodeThreads::new(NodeId(7), 1);
         let (ask, mut questions) = mpsc::channel(1);
         let (answer, answers) = mpsc::channel(1);
@@ -201,12 +207,16 @@ mod tests {
             std::future::pending().await
         });
         started.unwrap();
-        (node, ask, answers)
+        TestNode { node, ask, answers }
     }
 
     #[tokio::test]
     async fn a_frozen_node_continues_after_the_thaw() {
-        let (node, ask, mut answers) = start();
+        let TestNode {
+            node,
+            ask,
+            mut answers,
+        } = start();
         ask.send(()).await.unwrap();
         assert_eq!(answers.recv().await, Some(NodeId(7)));
         node.freeze().await;
@@ -220,7 +230,11 @@ mod tests {
 
     #[tokio::test]
     async fn a_crash_drops_all_tasks_without_running_them() {
-        let (node, ask, mut answers) = start();
+        let TestNode {
+            node,
+            ask,
+            mut answers,
+        } = start();
         ask.send(()).await.unwrap();
         answers.recv().await.unwrap();
         node.freeze().await;

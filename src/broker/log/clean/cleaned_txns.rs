@@ -121,6 +121,10 @@ mod tests {
     use crate::testkit::{marker_batch, producer_batch};
     use barnabas_protocol::records::batch::Batch;
 
+    /// The ids of two producers. The other numbers in these tests are offsets.
+    const ANN: i64 = 1;
+    const BOB: i64 = 2;
+
     fn header_at(offset: i64, batch: &[u8]) -> BatchHeader {
         let mut header = Batch::parse(batch).unwrap().header;
         header.base_offset = offset;
@@ -128,7 +132,15 @@ mod tests {
     }
 
     fn data(id: i64, offset: i64) -> BatchHeader {
-        header_at(offset, &producer_batch(id, 0, 1, true))
+        header_at(offset, &producer_batch(id).transactional().records(1))
+    }
+
+    fn commit(txns: &mut CleanedTxns, id: i64, offset: i64) -> MarkerDecision {
+        end(txns, id, offset, true)
+    }
+
+    fn abort(txns: &mut CleanedTxns, id: i64, offset: i64) -> MarkerDecision {
+        end(txns, id, offset, false)
     }
 
     fn end(txns: &mut CleanedTxns, id: i64, offset: i64, committed: bool) -> MarkerDecision {
@@ -152,17 +164,17 @@ mod tests {
     #[test]
     fn a_marker_is_obsolete_once_its_batches_are_removed() {
         let mut txns = CleanedTxns::default();
-        txns.add_aborted([aborted(1, 0, 2), aborted(1, 6, 7)]);
-        assert!(txns.on_data_batch(&data(1, 0)));
-        assert!(!txns.on_data_batch(&data(2, 1)));
-        assert_eq!(end(&mut txns, 1, 2, false), Keep(Some(aborted(1, 0, 2))));
+        txns.add_aborted([aborted(ANN, 0, 2), aborted(ANN, 6, 7)]);
+        assert!(txns.on_data_batch(&data(ANN, 0)));
+        assert!(!txns.on_data_batch(&data(BOB, 1)));
+        assert_eq!(abort(&mut txns, 1, 2), Keep(Some(aborted(ANN, 0, 2))));
         // The next transaction of the same producer is committed.
-        assert!(!txns.on_data_batch(&data(1, 3)));
-        assert_eq!(end(&mut txns, 1, 4, true), Keep(None));
-        assert_eq!(end(&mut txns, 2, 5, true), Keep(None));
+        assert!(!txns.on_data_batch(&data(ANN, 3)));
+        assert_eq!(commit(&mut txns, 1, 4), Keep(None));
+        assert_eq!(commit(&mut txns, 2, 5), Keep(None));
         // Only the marker is left of the producer's third transaction.
-        assert_eq!(end(&mut txns, 1, 7, false), Obsolete);
-        assert_eq!(end(&mut txns, 2, 8, true), Obsolete);
+        assert_eq!(abort(&mut txns, 1, 7), Obsolete);
+        assert_eq!(commit(&mut txns, 2, 8), Obsolete);
     }
 
     #[test]

@@ -79,9 +79,20 @@ fn offsets(log: &Mutex<Log>) -> Vec<i64> {
     records(log).into_keys().collect()
 }
 
-fn borrowed(records: &KeysAndValues) -> Vec<(i64, &str, Option<&str>)> {
+#[derive(Clone, Copy, Debug, PartialEq)]
+struct Stored<'a> {
+    offset: i64,
+    key: &'a str,
+    value: Option<&'a str>,
+}
+
+fn stored<'a>(offset: i64, key: &'a str, value: Option<&'a str>) -> Stored<'a> {
+    Stored { offset, key, value }
+}
+
+fn borrowed(records: &KeysAndValues) -> Vec<Stored<'_>> {
     let records = records.iter();
-    let borrow = records.map(|(offset, (key, value))| (*offset, key.as_str(), value.as_deref()));
+    let borrow = records.map(|(offset, (key, value))| stored(*offset, key, value.as_deref()));
     borrow.collect()
 }
 
@@ -150,7 +161,11 @@ fn a_tombstone_stays_as_long_as_a_reader_may_need_it() {
     append(&mut log.lock(), &keyed(&[("z", Some("1"))]));
     roll(&log);
     clean(&log, LATER);
-    let all = [(1, "b", Some("1")), (2, "a", None), (3, "z", Some("1"))];
+    let all = [
+        stored(1, "b", Some("1")),
+        stored(2, "a", None),
+        stored(3, "z", Some("1")),
+    ];
     assert_eq!(borrowed(&records(&log)), all);
     clean(&log, LATER + RETENTION - 1);
     assert_eq!(borrowed(&records(&log)), all);
@@ -242,7 +257,10 @@ fn open_transactions_are_not_compacted() {
     append(&mut log.lock(), &keyed(&[("a", Some("1"))]));
     append(&mut log.lock(), &keyed(&[("a", Some("2"))]));
     roll(&log);
-    append(&mut log.lock(), &producer_batch(7, 0, 2, true));
+    append(
+        &mut log.lock(),
+        &producer_batch(7).transactional().records(2),
+    );
     append(&mut log.lock(), &keyed(&[("a", Some("3"))]));
     roll(&log);
     let cleaned = clean(&log, LATER);
@@ -255,21 +273,21 @@ fn open_transactions_are_not_compacted() {
 fn the_last_batch_of_a_producer_keeps_its_sequence_number() {
     let dir = TempDir::new();
     let log = open(&dir);
-    append(&mut log.lock(), &producer_batch(7, 0, 2, false));
-    append(&mut log.lock(), &producer_batch(7, 2, 2, false));
+    append(&mut log.lock(), &producer_batch(7).records(2));
+    append(&mut log.lock(), &producer_batch(7).sequence(2).records(2));
     append(&mut log.lock(), &keyed(&[("k", Some("newer"))]));
     roll(&log);
     let before = log.lock().active_producers();
     clean(&log, LATER);
     let found = records(&log);
-    assert_eq!(borrowed(&found), [(4, "k", Some("newer"))]);
+    assert_eq!(borrowed(&found), [stored(4, "k", Some("newer"))]);
     let empty = batches(&log).into_iter().next().unwrap();
     let header = Batches::new(&empty).next().unwrap().unwrap().header;
     assert_eq!((header.records_count, header.base_offset), (0, 2));
     assert_eq!(header.last_sequence(), 3);
     let log = reloads(&dir, log);
     assert_eq!(log.lock().active_producers(), before);
-    let next = append(&mut log.lock(), &producer_batch(7, 4, 1, false));
+    let next = append(&mut log.lock(), &producer_batch(7).sequence(4).records(1));
     assert_eq!(next.first_offset, 5);
 }
 

@@ -51,7 +51,7 @@ fn prepared(logs: &[LogHandle]) -> Vec<bool> {
 fn fill(logs: &[LogHandle]) {
     for (sequence, epoch) in [(0, 0), (1, 2)] {
         for handle in logs {
-            let records = producer_batch(7, sequence, 1, false);
+            let records = producer_batch(7).sequence(sequence).records(1);
             let mut log = handle.log.lock();
             log.append(&records, client_append(epoch)).unwrap();
         }

@@ -68,7 +68,7 @@ mod tests {
             let dir = TempDir::new();
             let mut log = open_crashed(dir.path(), LogConfig::default());
             log.record_takeover(client_append(0).now_ms - age_ms);
-            let batches = sequences.map(|sequence| producer_batch(7, sequence, 1, false));
+            let batches = sequences.map(|sequence| producer_batch(7).sequence(sequence).records(1));
             assert_eq!(
                 batches.map(|it| log.append(&it, client_append(0)).is_ok()),
                 expected

@@ -41,7 +41,10 @@ fn everything(log: &Log) -> Vec<u8> {
 fn create_busy_log(dir: &TempDir) -> (Vec<(String, Vec<u8>)>, Vec<u8>) {
     let mut log = open_crashed(dir.path(), small_segments());
     for n in 0..12 {
-        append(&mut log, &producer_batch(7, n * 2, 2, true));
+        append(
+            &mut log,
+            &producer_batch(7).transactional().sequence(n * 2).records(2),
+        );
         append(&mut log, &batch(2, 80));
         if n % 3 == 2 {
             append_marker(&mut log, 7, n % 2 == 0);
@@ -184,7 +187,10 @@ fn only_headers_are_read_below_the_recovery_point() {
     // Some are skipped, some are read along.
     for n in 0..60 {
         let len = if n % 3 == 0 { 50_000 } else { 300 };
-        append(&mut log, &producer_batch(7, n, 1, true));
+        append(
+            &mut log,
+            &producer_batch(7).transactional().sequence(n).records(1),
+        );
         append(&mut log, &batch(1, len));
         if n % 10 == 9 {
             append_marker(&mut log, 7, n % 20 == 9);
@@ -420,12 +426,15 @@ fn a_transaction_whose_marker_is_lost_stays_open_despite_a_later_snapshot() {
     // segment and its snapshot.
     let dir = TempDir::new();
     let mut log = open_crashed(dir.path(), small_segments());
-    append(&mut log, &producer_batch(8, 0, 1, true));
+    append(&mut log, &producer_batch(8).transactional().records(1));
     let first = dir.path().join("00000000000000000000.log");
     let without_marker = Disk.read(&first).unwrap();
     append_marker(&mut log, 8, true);
     log.roll(2, NOW).unwrap();
-    append(&mut log, &producer_batch(8, 1, 1, true));
+    append(
+        &mut log,
+        &producer_batch(8).transactional().sequence(1).records(1),
+    );
     write_file(&first, &without_marker);
     for recovery_point in [0, 3] {
         let log = reopen(dir.path(), small_segments(), false, recovery_point);
@@ -439,7 +448,13 @@ fn a_failed_roll_on_a_full_disk_leaves_no_files() {
         let dir = TempDir::new();
         let mut log = open_crashed(dir.path(), small_segments());
         for sequence in 0..8 {
-            append(&mut log, &producer_batch(7, sequence, 1, true));
+            append(
+                &mut log,
+                &producer_batch(7)
+                    .transactional()
+                    .sequence(sequence)
+                    .records(1),
+            );
         }
         sim_disk::start_recording();
         sim_disk::fail_after(writes, Failure::Full);

@@ -49,8 +49,21 @@ struct ExpectedState {
     /// The first offset that is not compacted, according to the cleaner checkpoint.
     cleaned_to: Option<i64>,
     records: BTreeMap<i64, AppendedRecord>,
-    /// Aborted transactions: producer id, first offset, offset of the marker.
-    aborted: Vec<(i64, i64, i64)>,
+    aborted: Vec<Abort>,
+}
+
+/// An aborted transaction.
+#[derive(Clone, Copy, Debug)]
+struct Abort {
+    producer: i64,
+    first_offset: i64,
+    marker_offset: i64,
+}
+
+struct WrittenBatch {
+    producer: i64,
+    last_sequence: i32,
+    last_offset: i64,
 }
 
 struct CrashSimulation {
@@ -63,7 +76,7 @@ struct CrashSimulation {
     /// All records that were appended at each offset, which is reused after a truncation.
     versions: HashMap<i64, Vec<AppendedRecord>>,
     /// Transactions whose abort failed, although the marker may be on disk after a crash.
-    maybe_aborted: Vec<(i64, i64, i64)>,
+    maybe_aborted: Vec<Abort>,
     /// The first offset of the open transaction of each producer.
     open: BTreeMap<i64, i64>,
     truncates: bool,
@@ -78,8 +91,8 @@ struct CrashSimulation {
     is_unusable: bool,
     /// The base offsets of all batches.
     bases: Vec<i64>,
-    /// Producer id, last sequence number and last offset of each batch.
-    sequences: Vec<(i64, i32, i64)>,
+    /// All batches that producers have written.
+    sequences: Vec<WrittenBatch>,
     count: usize,
 }
 
@@ -149,7 +162,7 @@ impl CrashSimulation {
         // If the cleaner checkpoint is lost, the whole log is compacted again.
         self.expected.cleaned_to = before.cleaned_to.filter(|_| self.rng.chance_one_in(2));
         self.expected.records = records.map(|(at, (record, _))| (at, record)).collect();
-        let has_marker = |(_, _, last): &(i64, i64, i64)| found.markers.contains(last);
+        let has_marker = |it: &Abort| found.markers.contains(&it.marker_offset);
         self.expected.aborted.retain(has_marker);
         self.bases = found.bases;
         self.deleted.clear();
@@ -253,7 +266,11 @@ impl CrashSimulation {
             let last = records.len() as i64 - 1;
             let sequence = self.next_sequence(producer) + i32::try_from(last).unwrap();
             let last_offset = self.log.lock().log_end_offset() + last;
-            self.sequences.push((producer, sequence, last_offset));
+            self.sequences.push(WrittenBatch {
+                producer,
+                last_sequence: sequence,
+                last_offset,
+            });
         }
         let first = self.log.lock().log_end_offset();
         let appended = self.log.lock().append(&bytes, coordinator_append(0));
@@ -289,11 +306,16 @@ impl CrashSimulation {
         let marker = marker_batch(producer, committed);
         let end = self.log.lock().log_end_offset();
         let done = self.log.lock().append(&marker, coordinator_append(0));
+        let abort = Abort {
+            producer,
+            first_offset: first,
+            marker_offset: end,
+        };
         if done.is_err() {
             self.open.insert(producer, first);
-            self.maybe_aborted.push((producer, first, end));
+            self.maybe_aborted.push(abort);
         } else if !committed {
-            self.expected.aborted.push((producer, first, end));
+            self.expected.aborted.push(abort);
         }
         done.is_ok()
     }
@@ -549,8 +571,8 @@ fn check(simulation: &CrashSimulation, log: &Log, mark: usize) -> (LogContents, 
     let found = read(log);
     check_producers(simulation, log, &found);
     let is_compacted = before.is_compacted || after.is_compacted;
-    let contains = |offset: i64, record: &AppendedRecord, txn: &(i64, i64, i64)| {
-        txn.0 == record.producer && (txn.1..txn.2).contains(&offset)
+    let contains = |offset: i64, record: &AppendedRecord, txn: &Abort| {
+        txn.producer == record.producer && (txn.first_offset..txn.marker_offset).contains(&offset)
     };
     let is_aborted = |offset: i64, record: &AppendedRecord| {
         let mut aborted = before.aborted.iter().chain(&after.aborted);
@@ -596,7 +618,7 @@ fn check(simulation: &CrashSimulation, log: &Log, mark: usize) -> (LogContents, 
             .iter()
             .find(|txn| contains(*offset, record, txn));
         // A transaction stays open if the crash has taken its marker.
-        let txn = txn.filter(|(_, _, marker)| found.markers.contains(marker));
+        let txn = txn.filter(|it| found.markers.contains(&it.marker_offset));
         if txn.is_some() && !simulation.truncates {
             let known = log.reader().aborted_transactions_between(0, i64::MAX);
             assert!(
@@ -627,8 +649,10 @@ fn check_producers(simulation: &CrashSimulation, log: &Log, found: &LogContents)
     }
     for producer in producers.iter().filter(|one| one.last_sequence >= 0) {
         let end = log.log_end_offset();
-        let is_last = |(id, sequence, last): &(i64, i32, i64)| {
-            (*id, *sequence) == (producer.producer_id, producer.last_sequence) && *last < end
+        let is_last = |it: &WrittenBatch| {
+            it.producer == producer.producer_id
+                && it.last_sequence == producer.last_sequence
+                && it.last_offset < end
         };
         let is_known = simulation.sequences.iter().any(is_last);
         assert!(is_known, "{producer:?} is from a lost batch");

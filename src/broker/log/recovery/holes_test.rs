@@ -145,11 +145,14 @@ fn a_log_ends_at_a_hole_of_any_kind_and_the_rest_is_set_aside() {
 fn a_commit_marker_behind_a_hole_commits_no_aborted_record() {
     let dir = TempDir::new();
     let mut log = open_crashed(dir.path(), small_segments());
-    append(&mut log, &producer_batch(7, 0, 1, true));
+    append(&mut log, &producer_batch(7).transactional().records(1));
     let without_marker = Disk.read(&segment_path(dir.path(), 0)).unwrap();
     append_marker(&mut log, 7, false);
     log.roll(2, NOW).unwrap();
-    append(&mut log, &producer_batch(7, 1, 1, true));
+    append(
+        &mut log,
+        &producer_batch(7).transactional().sequence(1).records(1),
+    );
     append_marker(&mut log, 7, true);
     drop(log);
     write_file(&segment_path(dir.path(), 0), &without_marker);

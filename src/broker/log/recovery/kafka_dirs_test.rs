@@ -21,11 +21,18 @@ use barnabas_protocol::records::record::{Record, Records, validate_records};
 
 struct KafkaDir {
     dir: TempDir,
-    partitions: Vec<(TopicPartition, Value, LogConfig)>,
+    partitions: Vec<KafkaPartition>,
     producers: Value,
     recovery_points: BTreeMap<TopicPartition, i64>,
     log_starts: BTreeMap<TopicPartition, i64>,
     is_clean: bool,
+}
+
+struct KafkaPartition {
+    name: TopicPartition,
+    /// What Kafka has reported about its log.
+    expected: Value,
+    config: LogConfig,
 }
 
 impl KafkaDir {
@@ -39,7 +46,11 @@ impl KafkaDir {
             for expected in topic["partitions"].as_array().unwrap() {
                 let number = expected["partition"].as_i64().unwrap();
                 let partition = TopicPartition::new(name, number.try_into().unwrap());
-                partitions.push((partition, expected.clone(), config(&topic["configs"])));
+                partitions.push(KafkaPartition {
+                    name: partition,
+                    expected: expected.clone(),
+                    config: config(&topic["configs"]),
+                });
             }
         }
         let offsets = |name: &str| {
@@ -241,7 +252,12 @@ fn check_producers(partition: &TopicPartition, log: &Log, wanted: &Value) {
 }
 
 fn check_all_logs(dir: &KafkaDir) {
-    for (partition, wanted, config) in &dir.partitions {
+    for KafkaPartition {
+        name: partition,
+        expected: wanted,
+        config,
+    } in &dir.partitions
+    {
         let log = dir.open(partition, config);
         check_log(partition, &log, wanted);
         check_producers(partition, &log, &dir.producers);
@@ -261,7 +277,12 @@ fn a_crashed_log_directory_recovers_the_same_records_as_kafka() {
 #[test]
 fn opening_and_closing_changes_no_byte() {
     let kafka_dir = KafkaDir::unpack(CLEAN, CLEAN_JSON, true);
-    for (partition, _, config) in &kafka_dir.partitions {
+    for KafkaPartition {
+        name: partition,
+        config,
+        ..
+    } in &kafka_dir.partitions
+    {
         let path = kafka_dir.path(partition);
         let before = files_of(&path);
         kafka_dir.open(partition, config).close().unwrap();
@@ -286,7 +307,12 @@ fn a_recovered_log_has_the_indexes_that_kafka_wrote() {
     let clean = KafkaDir::unpack(CLEAN, CLEAN_JSON, true);
     let changed = ["keys-0", "txn-1", "__transaction_state-0"];
     let mut compared = 0;
-    for (partition, _, config) in &crashed.partitions {
+    for KafkaPartition {
+        name: partition,
+        config,
+        ..
+    } in &crashed.partitions
+    {
         if changed.contains(&&*partition.to_string()) || partition.topic.starts_with("__consumer") {
             continue;
         }

@@ -34,12 +34,24 @@ fn append_history(log: &mut Log, sequence: i32) {
     for _ in 0..12 {
         append(log, &batch(2, 100));
     }
-    append(log, &producer_batch(7, sequence, 2, true));
-    append(log, &producer_batch(8, sequence, 1, true));
+    append(
+        log,
+        &producer_batch(7)
+            .transactional()
+            .sequence(sequence)
+            .records(2),
+    );
+    append(
+        log,
+        &producer_batch(8)
+            .transactional()
+            .sequence(sequence)
+            .records(1),
+    );
     append(log, &batch(1, 300));
     append(log, &marker_batch(7, false));
     append(log, &marker_batch(8, true));
-    append(log, &producer_batch(9, sequence, 3, false));
+    append(log, &producer_batch(9).sequence(sequence).records(3));
 }
 
 /// Opens the log as after a killed process, and returns the number of batch bytes that recovery
@@ -72,7 +84,7 @@ fn recovery_from_a_resume_point_restores_the_same_state() {
     let dir = TempDir::new();
     let mut log = open_crashed(dir.path(), roomy());
     append_history(&mut log, 0);
-    append(&mut log, &producer_batch(10, 0, 1, true));
+    append(&mut log, &producer_batch(10).transactional().records(1));
     store_resume_point(&mut log);
     let resume_offset = log.recovery_point();
     let before = log.reader().size();
@@ -178,7 +190,10 @@ fn retries_are_recognized_after_recovery_from_a_resume_point() {
     let mut log = open_crashed(dir.path(), roomy());
     append(&mut log, &batch(2, 100));
     for sequence in 0..5 {
-        append(&mut log, &producer_batch(7, sequence * 2, 2, false));
+        append(
+            &mut log,
+            &producer_batch(7).sequence(sequence * 2).records(2),
+        );
     }
     store_resume_point(&mut log);
     let point = log.recovery_point();
@@ -186,12 +201,12 @@ fn retries_are_recognized_after_recovery_from_a_resume_point() {
     let (mut log, read) = open_killed(dir.path(), point);
     assert_eq!(read, 0);
     for sequence in 0..5 {
-        let retry = producer_batch(7, sequence * 2, 2, false);
+        let retry = producer_batch(7).sequence(sequence * 2).records(2);
         let again = log.append(&retry, client_append(0)).unwrap();
         assert!(again.is_duplicate, "{sequence}");
         assert_eq!(again.first_offset, 2 + i64::from(sequence) * 2);
     }
-    append(&mut log, &producer_batch(7, 10, 1, false));
+    append(&mut log, &producer_batch(7).sequence(10).records(1));
 }
 
 #[test]

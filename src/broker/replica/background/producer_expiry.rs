@@ -85,7 +85,7 @@ mod tests {
                 ..LogConfig::default()
             };
             let partition = leader(&dir, config);
-            let records = producer_batch(7, 0, 1, false);
+            let records = producer_batch(7).records(1);
             partition
                 .append(records, TransactionVerification::NotRequired, true)
                 .await
@@ -114,9 +114,9 @@ mod tests {
         append(batch(1, 10)).await.unwrap();
         assert!(!is_scheduled(), "no producer with an id has written");
         // The record of this producer has the timestamp 1000.
-        append(producer_batch(7, 0, 1, false)).await.unwrap();
+        append(producer_batch(7).records(1)).await.unwrap();
         assert!(is_scheduled());
-        let far = append(producer_batch(7, 500, 1, false)).await;
+        let far = append(producer_batch(7).sequence(500).records(1)).await;
         let Err(LeaderAppendError::Rejected(far)) = far else {
             panic!("{far:?}");
         };
@@ -128,7 +128,9 @@ mod tests {
         assert_eq!(partition.expire_producers(2000), None);
         assert!(!is_scheduled());
         assert!(partition.with_log(|log| log.active_producers()).is_empty());
-        append(producer_batch(7, 500, 1, false)).await.unwrap();
+        append(producer_batch(7).sequence(500).records(1))
+            .await
+            .unwrap();
         assert!(is_scheduled());
     }
 }

@@ -416,7 +416,7 @@ fn producer_state_and_transactions_are_moved() {
         let builder = BatchBuilder::new(0).producer(9, 0, sequence);
         single(builder, clock::wall_ms(), None, Some(b"v"))
     };
-    let transactional = |producer| producer_batch(producer, 0, 1, true);
+    let transactional = |producer| producer_batch(producer).transactional().records(1);
     let partition = node.partition();
     let append = |bytes: &bytes::Bytes, context| {
         partition.with_log(|log| log.append(bytes, context).unwrap())

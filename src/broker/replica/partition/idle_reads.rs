@@ -80,29 +80,45 @@ mod tests {
         let dir = TempDir::new();
         let session = SessionActivity::new(clock::now());
         let partition = leader(&dir, LogConfig::default());
-        let parks = |fetch_offset, log_start_offset, high_watermark| {
-            let read = EmptyRead {
-                fetch_offset,
-                leader_epoch: 0,
-                log_start_offset,
-                high_watermark,
-                follower: None,
-            };
-            partition.park(&read, &session, 7).is_some()
+        let parks = |read| partition.park(&read, &session, 7).is_some();
+        let at_start = EmptyRead {
+            fetch_offset: 0,
+            leader_epoch: 0,
+            log_start_offset: 0,
+            high_watermark: 0,
+            follower: None,
         };
-        assert!(parks(0, 0, 0));
+        assert!(parks(at_start));
+
         let verification = TransactionVerification::NotRequired;
         partition
             .append(batch(3, 10), verification, true)
             .await
             .unwrap();
-        assert_eq!(
-            [parks(0, 0, 3), parks(3, 0, 0), parks(3, 0, 3)],
-            [false, false, true]
-        );
+        let at_end = EmptyRead {
+            fetch_offset: 3,
+            high_watermark: 3,
+            ..at_start
+        };
+        assert!(!parks(EmptyRead {
+            fetch_offset: 0,
+            ..at_end
+        }));
+        assert!(!parks(EmptyRead {
+            high_watermark: 0,
+            ..at_end
+        }));
+        assert!(parks(at_end));
+
         partition.delete_records(2).await.unwrap();
-        assert_eq!([parks(3, 0, 3), parks(3, 2, 3)], [false, true]);
+        let after_deletion = EmptyRead {
+            log_start_offset: 2,
+            ..at_end
+        };
+        assert!(!parks(at_end));
+        assert!(parks(after_deletion));
+
         partition.mark_offline();
-        assert!(!parks(3, 2, 3));
+        assert!(!parks(after_deletion));
     }
 }

@@ -75,10 +75,14 @@ mod tests {
     use super::*;
     use barnabas_os::clock;
 
+    const LEADER: NodeId = NodeId(1);
+    const ALL_COMMITTED: bool = true;
+    const SOME_UNCOMMITTED: bool = false;
+
     /// Node 1 leads, and two of three replicas must be in sync.
     fn state(isr: &[i32]) -> LeaderAndIsr {
         let mut state = LeaderAndIsr::unknown();
-        state.leader = NodeId(1);
+        state.leader = LEADER;
         state.limits.min_in_sync = 2;
         state.replicas = [1, 2, 3].map(NodeId).into();
         state.isr = isr.iter().copied().map(NodeId).collect();
@@ -87,19 +91,27 @@ mod tests {
 
     #[test]
     fn a_leader_withdraws_only_if_the_others_can_continue() {
-        let withdraws = |node, isr: &[i32], is_all_committed| {
-            Withdrawal::default().disk_full(
-                NodeId(node),
-                &state(isr),
-                is_all_committed,
-                clock::now(),
-            )
+        let all_in_sync = state(&[1, 2, 3]);
+        let minimum_in_sync = state(&[1, 2]);
+        let withdraws = |node, state, is_all_committed| {
+            Withdrawal::default().disk_full(node, state, is_all_committed, clock::now())
         };
-        assert!(withdraws(1, &[1, 2, 3], true));
-        assert!(!withdraws(1, &[1, 2, 3], false));
-        assert!(!withdraws(1, &[1, 2], true));
-        assert!(withdraws(2, &[1, 2], false));
-        assert!(!withdraws(3, &[1, 2], true));
+        assert!(withdraws(LEADER, &all_in_sync, ALL_COMMITTED));
+        assert!(!withdraws(LEADER, &all_in_sync, SOME_UNCOMMITTED));
+        assert!(!withdraws(LEADER, &minimum_in_sync, ALL_COMMITTED));
+
+        let follower_in_sync = NodeId(2);
+        let follower_out_of_sync = NodeId(3);
+        assert!(withdraws(
+            follower_in_sync,
+            &minimum_in_sync,
+            SOME_UNCOMMITTED
+        ));
+        assert!(!withdraws(
+            follower_out_of_sync,
+            &minimum_in_sync,
+            ALL_COMMITTED
+        ));
     }
 
     #[test]
@@ -107,9 +119,9 @@ mod tests {
         let mut it = Withdrawal::default();
         let state = state(&[1, 2, 3]);
         let now = clock::now();
-        assert!(it.disk_full(NodeId(1), &state, true, now));
+        assert!(it.disk_full(LEADER, &state, ALL_COMMITTED, now));
         it.registration_changed();
-        assert!(!it.disk_full(NodeId(1), &state, true, now));
-        assert!(it.disk_full(NodeId(1), &state, true, now + HANDOVER_INTERVAL));
+        assert!(!it.disk_full(LEADER, &state, ALL_COMMITTED, now));
+        assert!(it.disk_full(LEADER, &state, ALL_COMMITTED, now + HANDOVER_INTERVAL));
     }
 }

@@ -172,7 +172,7 @@ mod tests {
         now: Instant,
     }
 
-    fn story(limit: i64) -> Story {
+    fn with_bytes_per_second(limit: i64) -> Story {
         Story {
             budget: Budget::new(Window::new(11, 1)),
             limit,
@@ -187,29 +187,54 @@ mod tests {
         }
     }
 
+    fn granted(bytes: usize) -> Transfer {
+        Transfer {
+            granted: bytes,
+            in_sync: 0,
+        }
+    }
+
+    fn in_sync(bytes: usize) -> Transfer {
+        Transfer {
+            granted: 0,
+            in_sync: bytes,
+        }
+    }
+
+    /// Peers that copy as much as they may.
+    struct Peers<const N: usize> {
+        /// How often each of them asks for a grant.
+        intervals_ms: [usize; N],
+        /// A peer transfers at least one batch, however small its grant is.
+        batch_bytes: usize,
+    }
+
     impl Story {
         fn asks(&mut self, id: i32) -> Grant {
             self.budget.advance(self.limit, self.now);
             self.budget.grant(peer(id), self.now)
         }
 
-        fn transfers(&mut self, id: i32, granted: usize, in_sync: usize) {
+        fn transfers(&mut self, id: i32, transfer: Transfer) {
             self.budget.advance(self.limit, self.now);
-            let transfer = Transfer { granted, in_sync };
+
             self.budget.record(peer(id), transfer, self.now);
         }
 
-        /// Lets peers take all that they are granted for 20 s, each at its own interval in
-        /// milliseconds. Returns their kilobytes.
-        fn copy<const N: usize>(&mut self, intervals: [usize; N], batch: usize) -> [usize; N] {
+        /// Lets the peers take all that they are granted, and returns the kilobytes of each.
+        fn kilobytes_in_20_seconds<const N: usize>(&mut self, peers: Peers<N>) -> [usize; N] {
+            let Peers {
+                intervals_ms,
+                batch_bytes,
+            } = peers;
             let mut copied = [0; N];
             for ms in 0..20_000 {
-                for (id, (interval, sum)) in (0..).zip(intervals.iter().zip(&mut copied)) {
+                for (id, (interval, sum)) in (0..).zip(intervals_ms.iter().zip(&mut copied)) {
                     if ms % interval == 0
                         && let Grant::Bytes(bytes) = self.asks(id)
                     {
-                        self.transfers(id, bytes.max(batch), 0);
-                        *sum += bytes.max(batch);
+                        self.transfers(id, granted(bytes.max(batch_bytes)));
+                        *sum += bytes.max(batch_bytes);
                     }
                 }
                 self.now += SECOND / 1000;
@@ -221,20 +246,32 @@ mod tests {
     #[test]
     fn the_limit_holds_from_the_first_byte_for_batches_of_any_size() {
         for batch in [1, 20_000, 100_000] {
-            let [copied] = story(100_000).copy([1], batch);
+            let peers = Peers {
+                intervals_ms: [1],
+                batch_bytes: batch,
+            };
+            let [copied] = with_bytes_per_second(100_000).kilobytes_in_20_seconds(peers);
             assert!((1990..=2010).contains(&copied), "{batch}: {copied}");
         }
     }
 
     #[test]
     fn slow_responses_do_not_lower_the_rate() {
-        let [copied] = story(100_000).copy([500], 1);
+        let peers = Peers {
+            intervals_ms: [500],
+            batch_bytes: 1,
+        };
+        let [copied] = with_bytes_per_second(100_000).kilobytes_in_20_seconds(peers);
         assert!((1945..=2000).contains(&copied), "{copied}");
     }
 
     #[test]
     fn a_quick_peer_does_not_starve_slower_ones() {
-        let copied = story(90_000).copy([1, 7, 13], 1);
+        let peers = Peers {
+            intervals_ms: [1, 7, 13],
+            batch_bytes: 1,
+        };
+        let copied = with_bytes_per_second(90_000).kilobytes_in_20_seconds(peers);
         assert!(
             copied.iter().all(|it| (570..=630).contains(it)),
             "{copied:?}"
@@ -243,7 +280,7 @@ mod tests {
 
     #[test]
     fn credit_is_limited_to_a_sample_and_ends_with_the_window() {
-        let mut story = story(1000);
+        let mut story = with_bytes_per_second(1000);
         assert_eq!(story.asks(1), Grant::Bytes(50));
         story.now += 10 * SECOND;
         assert_eq!(story.asks(1), Grant::Bytes(1050));
@@ -254,8 +291,8 @@ mod tests {
     #[test]
     fn a_changed_or_removed_limit_ends_any_debt() {
         for (limit, bytes) in [(1, 1), (2000, 100), (UNLIMITED, usize::MAX)] {
-            let mut story = story(2);
-            story.transfers(1, 1_000_000, 0);
+            let mut story = with_bytes_per_second(2);
+            story.transfers(1, granted(1_000_000));
             assert_eq!(story.asks(1), Grant::Wait(500_000 * SECOND));
             story.limit = limit;
             assert_eq!(story.asks(1), Grant::Bytes(bytes));
@@ -264,30 +301,42 @@ mod tests {
 
     #[test]
     fn replicas_in_sync_use_the_limit_but_leave_a_debt_of_at_most_a_window() {
-        let mut story = story(1000);
-        story.transfers(1, 1000, 2000);
+        let mut story = with_bytes_per_second(1000);
+        story.transfers(
+            1,
+            Transfer {
+                granted: 1000,
+                in_sync: 2000,
+            },
+        );
         assert_eq!(story.asks(1), Grant::Wait(3 * SECOND));
-        story.transfers(2, 0, 1_000_000);
+        story.transfers(2, in_sync(1_000_000));
         assert_eq!(story.asks(1), Grant::Wait(11 * SECOND));
-        story.transfers(1, 9000, 0);
-        story.transfers(2, 0, 1);
+        story.transfers(1, granted(9000));
+        story.transfers(2, in_sync(1));
         assert_eq!(story.asks(1), Grant::Wait(20 * SECOND));
     }
 
     #[test]
     fn a_limit_of_zero_stops_a_peer_after_one_batch() {
-        let mut story = story(0);
+        let mut story = with_bytes_per_second(0);
         assert_eq!(story.asks(1), Grant::Bytes(1));
-        story.transfers(1, 70, 0);
+        story.transfers(1, granted(70));
         story.now += 3600 * SECOND;
         assert!(matches!(story.asks(1), Grant::Wait(wait) if wait > 3600 * SECOND));
     }
 
     #[test]
     fn traffic_is_measured_without_a_limit_too() {
-        let mut story = story(UNLIMITED);
+        let mut story = with_bytes_per_second(UNLIMITED);
         for _ in 0..30 {
-            story.transfers(1, 300, 200);
+            story.transfers(
+                1,
+                Transfer {
+                    granted: 300,
+                    in_sync: 200,
+                },
+            );
             story.now += SECOND;
         }
         assert_eq!(story.budget.measured_rate(story.now), 500.0);

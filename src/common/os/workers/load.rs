@@ -90,17 +90,24 @@ mod tests {
         times: ThreadTimes,
     }
 
+    /// The number of workers with tasks, and the share of its time that each spends on them.
+    #[derive(Clone, Copy)]
+    struct Usage {
+        workers: u32,
+        cpu_percent: u32,
+        busy_percent: u32,
+    }
+
     impl Story {
-        /// Each worker spends these percentages of `time`. Returns whether the tasks are then
-        /// spread.
-        fn works(&mut self, time: Duration, workers: u32, [cpu, busy]: [u32; 2]) -> bool {
+        /// Lets the workers run for `time`. Returns whether the tasks are then spread.
+        fn spreads_after(&mut self, time: Duration, usage: Usage) -> bool {
             let end = self.times.now + time;
             while self.times.now < end {
                 let before = self.times;
                 self.times.now += REPORT_INTERVAL;
-                self.times.cpu += REPORT_INTERVAL * cpu / 100;
-                self.times.busy += REPORT_INTERVAL * busy / 100;
-                (0..workers).for_each(|_| self.load.report(before, self.times));
+                self.times.cpu += REPORT_INTERVAL * usage.cpu_percent / 100;
+                self.times.busy += REPORT_INTERVAL * usage.busy_percent / 100;
+                (0..usage.workers).for_each(|_| self.load.report(before, self.times));
             }
             self.load.is_spread()
         }
@@ -109,27 +116,72 @@ mod tests {
     #[test]
     fn a_burst_spreads_at_once_and_for_a_whole_period() {
         let mut story = Story::default();
-        assert!(!story.works(PERIOD * 19 / 10, 1, [20, 30]));
-        assert!(story.works(REPORT_INTERVAL, 1, [90, 100]));
-        assert!(story.works(PERIOD / 2, 2, [1, 1]));
-        assert!(!story.works(PERIOD / 2, 2, [1, 1]));
+        let usage = Usage {
+            workers: 1,
+            cpu_percent: 20,
+            busy_percent: 30,
+        };
+        assert!(!story.spreads_after(PERIOD * 19 / 10, usage));
+        let usage = Usage {
+            workers: 1,
+            cpu_percent: 90,
+            busy_percent: 100,
+        };
+        assert!(story.spreads_after(REPORT_INTERVAL, usage));
+        let usage = Usage {
+            workers: 2,
+            cpu_percent: 1,
+            busy_percent: 1,
+        };
+        assert!(story.spreads_after(PERIOD / 2, usage));
+        let usage = Usage {
+            workers: 2,
+            cpu_percent: 1,
+            busy_percent: 1,
+        };
+        assert!(!story.spreads_after(PERIOD / 2, usage));
     }
 
     #[test]
     fn tasks_stay_spread_while_the_sum_of_the_workers_is_heavy() {
         let mut story = Story::default();
-        assert!(story.works(PERIOD, 1, [50, 50]));
-        assert!(story.works(PERIOD * 3, 8, [6, 6]));
-        assert!(!story.works(PERIOD, 8, [3, 3]));
+        let usage = Usage {
+            workers: 1,
+            cpu_percent: 50,
+            busy_percent: 50,
+        };
+        assert!(story.spreads_after(PERIOD, usage));
+        let usage = Usage {
+            workers: 8,
+            cpu_percent: 6,
+            busy_percent: 6,
+        };
+        assert!(story.spreads_after(PERIOD * 3, usage));
+        let usage = Usage {
+            workers: 8,
+            cpu_percent: 3,
+            busy_percent: 3,
+        };
+        assert!(!story.spreads_after(PERIOD, usage));
     }
 
     #[test]
     fn a_worker_that_gets_only_a_third_of_a_core_spreads() {
-        assert!(Story::default().works(PERIOD, 1, [34, 48]));
+        let usage = Usage {
+            workers: 1,
+            cpu_percent: 34,
+            busy_percent: 48,
+        };
+        assert!(Story::default().spreads_after(PERIOD, usage));
     }
 
     #[test]
     fn waits_for_a_slow_disk_count_as_load() {
-        assert!(Story::default().works(PERIOD, 1, [5, 90]));
+        let usage = Usage {
+            workers: 1,
+            cpu_percent: 5,
+            busy_percent: 90,
+        };
+        assert!(Story::default().spreads_after(PERIOD, usage));
     }
 }
