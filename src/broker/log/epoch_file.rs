@@ -5,11 +5,11 @@
 //! last one in the file, with the offset of its first batch. That restores the same epochs, because
 //! the file is completed before a recovery could miss such a batch:
 //!
-//! | before | since afterwards |
+//! | the file is written before | because otherwise |
 //! |---|---|
-//! | a flush raises the recovery point, which includes an orderly stop | a recovery skips the batch |
-//! | the segment is closed | compaction or a power loss may remove the batch, but not later ones |
-//! | a batch is written with `flush.messages` | a full disk would refuse a batch that stays in the log |
+//! | a flush raises the recovery point, which includes an orderly stop | a recovery would skip the batch |
+//! | the segment is closed | compaction or a power loss could remove the first batch of an epoch, but not later ones |
+//! | a batch is written with `flush.messages` | on a full disk, the flush would fail for a batch that stays in the log |
 //! | a batch follows an epoch that is greater than its own | a recovery would ignore its epoch |
 //!
 //! An epoch without records is not needed after a restart.

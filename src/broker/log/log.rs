@@ -584,9 +584,10 @@ impl Log {
         }
         self.is_modified = true;
 
-        // The files follow in this order: the mark of a tiered log first, and then the leader
-        // epochs. If the epochs were cut first, a crash could leave a log start offset whose
-        // records have no epoch, and the epochs of remote records cannot be read from the disk.
+        // The files follow in this order: first the mark, the file in which a tiered log stores its
+        // start, and then the leader epochs. If the epochs were cut first, a crash could leave a
+        // log start offset whose records have no epoch, and the epochs of remote records cannot be
+        // read from the disk.
         self.shared.set_log_start(offset);
         self.mark_new_start(offset)?;
         let mut epochs = self.epochs.clone();

@@ -1,10 +1,13 @@
-//! How much the jumps of the clock (`os::clock_jumps`) have added to the age of records.
+//! How much the jumps of the clock have added to the age of records. A test can ask `barnabas dev`
+//! for such a jump, to make stored data older without waiting (see `os::clock_jumps`).
 //!
-//! Clients choose the timestamps, so these do not show whether a record was stored before a jump.
-//! Its leader epoch and offset do: a leader notes where its records after each jump begin. All
-//! nodes of the process share these notes, which therefore outlast a restart and apply to a new
-//! replica. The epoch keeps a replaced leader, whose last appends are truncated, from changing the
-//! age of others.
+//! A jump only ages the records that were stored before it. Their timestamps do not show which
+//! these are, because clients choose them. So each leader notes the leader epoch and the offset at
+//! which its records after each jump begin.
+//!
+//! All nodes of the process share these notes, which therefore outlast the restart of a node and
+//! also apply to a new replica. A note includes the epoch because the last appends of a replaced
+//! leader are truncated, and must not change the age of the records that get the same offsets.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -33,7 +36,8 @@ struct Snapshot {
 }
 
 /// The runs of a partition, in the order of their appends. A record without a run is older than all
-/// jumps. A new topic of the same name needs no removal, because its own runs come later.
+/// jumps. The runs of a deleted topic need not be removed when a new topic gets its name, because
+/// later runs take precedence.
 #[derive(Clone, Debug, Default)]
 struct Runs(Vec<Run>);
 

@@ -50,7 +50,8 @@ impl LogReader {
         self.first_segment_offset() > self.log_start_offset()
     }
 
-    /// The history before one of `segments`. Blocks on disk I/O.
+    /// The [`History`] up to `end_offset`, which is the base offset of one of `segments`. Blocks on
+    /// disk I/O.
     pub(super) fn history_before(
         &self,
         segments: &[Arc<Segment>],

@@ -94,7 +94,9 @@ impl Log {
         }
     }
 
-    /// The same before a fetched batch, for a replica that has missed the jumps before it.
+    /// Like [`Self::roll_if_aged`], before a follower appends a fetched batch. Only the jumps
+    /// before the leader's append of that batch count, so a replica that catches up later closes
+    /// its segment too.
     pub(super) fn roll_if_aged_before(
         &mut self,
         header: &BatchHeader,
@@ -105,7 +107,8 @@ impl Log {
         self.roll_after_jumps(jumps_ms, header.max_timestamp, now_ms)
     }
 
-    /// `jumps_ms` is the sum of the jumps before `timestamp_ms`.
+    /// Closes the active segment if it exceeds `segment.ms` once the jumps since its first record
+    /// are added. `jumps_ms` is the sum of all jumps before `timestamp_ms`.
     fn roll_after_jumps(
         &mut self,
         jumps_ms: i64,
@@ -142,6 +145,8 @@ impl Log {
         }
     }
 
+    /// Closes the active segment, and starts a new one at `base_offset`. After an error, the old
+    /// one is still the active segment.
     pub fn roll(&mut self, base_offset: i64, now_ms: i64) -> Result<(), Fault> {
         self.roll_with(base_offset, now_ms, OldSegment::Stays)
     }

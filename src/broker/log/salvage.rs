@@ -74,6 +74,7 @@ pub struct Tail {
 }
 
 impl Log {
+    /// The batches from `offset` to the end of the log.
     pub fn tail(&self, offset: i64) -> Tail {
         Tail {
             offset,
@@ -113,8 +114,8 @@ fn copy_from(segment: &Segment, offset: i64, dir: &Path) -> Result<(), Fault> {
     copy_to_file(segment, first.position, &path)
 }
 
-/// Fails if a copy of this size does not fit. Each attempt would otherwise fill the disk for all
-/// other logs.
+/// Fails if a copy of this size does not fit on the disk. Without this check, each attempt would
+/// fill the disk, and make the appends to all other logs fail.
 pub(super) fn check_space(dir: &Path, bytes: u64) -> Result<(), Fault> {
     if Disk.space(dir).with_path(dir)?.usable < bytes + COPY_BYTES as u64 {
         return Err(io::Error::from(io::ErrorKind::StorageFull)).with_path(dir);

@@ -113,8 +113,8 @@ impl Log {
         self.is_modified = true;
         self.undo_unfinished_roll()?;
 
-        // The mark of a tiered log gets the new start before the segments go, so that a crash in
-        // between does not bring back the old one.
+        // A tiered log stores its new start (see `mark.rs`) before the segments go, so that a crash
+        // in between does not bring back the old one.
         if offset > self.log_start_offset() {
             self.mark_new_start(offset)?;
         }

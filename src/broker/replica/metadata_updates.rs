@@ -31,7 +31,8 @@ const THREADS_MAX: usize = 16;
 type RegisteredPartition<'a> = (&'a Arc<Topic>, i32, &'a Arc<topics::Partition>);
 
 impl ReplicaManager {
-    /// Blocks on disk I/O.
+    /// Applies the queued changes of one directory: first the removals, then the new and changed
+    /// partitions, and then the options. Blocks on disk I/O.
     pub(super) fn update_dir(&self, dir: &Arc<LogDir>, image: &MetadataImage, update: DirUpdate) {
         // A replica that moves has files in two directories.
         let mut with_removals = BTreeMap::new();
@@ -289,8 +290,9 @@ impl ReplicaManager {
         }
     }
 
-    /// Whether the log exists or may be created: not while it could exist in an offline directory,
-    /// or could be elected in place of a lost one.
+    /// Whether the log exists or may be created. An empty log must not be created while the real
+    /// one could be in an offline directory, or while the empty one could be elected in place of a
+    /// lost one.
     fn may_create_log(
         &self,
         topic_partition: &TopicPartition,

@@ -1,9 +1,9 @@
 //! The changes of the metadata that wait for each log directory. Later changes merge with those
 //! that a hanging disk has left.
 //!
-//! Files and checkpoints are named after a topic and not its id. So all changes of one name go to
-//! the same directory until that has finished them, and a new log never overtakes its deleted
-//! namesake.
+//! Files and checkpoints are named after a topic and not its id. So all changes of one partition
+//! name go to the same directory until that has finished them. A new log is therefore never created
+//! before the deleted one with the same name is gone.
 
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::sync::Arc;

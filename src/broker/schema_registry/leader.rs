@@ -56,7 +56,7 @@ fn not_yet(why: &str) -> Setback {
 }
 
 impl Registry {
-    /// `sender` is the broker that has forwarded the request.
+    /// Executes a request on this broker. `sender` is the broker that has forwarded it, if any.
     pub(crate) async fn execute(
         self: &Arc<Self>,
         caller: &Caller,
@@ -117,7 +117,8 @@ impl Registry {
         })
     }
 
-    /// Waits until all that was appended is committed, as the basis of a write must be.
+    /// Waits until all appended records are committed, and returns a snapshot with them. A write
+    /// must be based on such a snapshot.
     async fn snapshot(&self, topic: Option<&Arc<Topic>>) -> Result<Snapshot, Setback> {
         let Some(topic) = topic else {
             return Ok(Snapshot::default());
@@ -134,7 +135,8 @@ impl Registry {
         self.note_commit(topic, response?)
     }
 
-    /// Does not wait for a write that its replicas have yet to confirm.
+    /// Returns a snapshot of the committed records. Unlike [`Self::snapshot`], it usually need not
+    /// wait for a write that the replicas have yet to confirm.
     async fn committed_snapshot(&self, topic: Option<&Arc<Topic>>) -> Result<Snapshot, Setback> {
         let known = topic.and_then(|topic| {
             let partition = self.links.replicas.partition(topic.id, 0)?;
@@ -228,7 +230,8 @@ impl Registry {
         Setback::NotExecuted(Error::store(why))
     }
 
-    /// Replaces the snapshot on which the records are based by one that has them.
+    /// Appends the records of a request and waits for their commit. `snapshot` is the one from
+    /// which they were computed, and is replaced by one that includes them.
     async fn write(
         &self,
         topic: &Arc<Topic>,
@@ -254,7 +257,7 @@ impl Registry {
         let committed = self.note_commit(topic, committed?)?;
         snapshot.clone_from(&committed);
         log_change(done.change.take(), caller, sender);
-        // The metrics then show the change.
+        // This applies the new records to the state, so that the metrics show them at once.
         let _ = tasks::spawn_blocking(move || drop(committed.state())).await;
         Ok(Ok(done))
     }

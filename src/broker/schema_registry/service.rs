@@ -209,7 +209,8 @@ impl Registry {
             };
             *last_error = match attempt {
                 Ok(response) => return response,
-                // A second deletion would fail, or take the next version. All else can be repeated.
+                // A deletion with an unknown outcome is not repeated: the second one would fail, or
+                // delete the next version. All other requests can be repeated safely.
                 Err(Setback::Uncertain(error)) if request.method == "DELETE" => {
                     return error.into();
                 }

@@ -98,8 +98,8 @@ struct Serving {
     /// The check that is due, and the one under way. Their channels close when they end.
     next_check: Option<watch::Sender<()>>,
     check: Option<watch::Sender<()>>,
-    /// Whether waiting changes go before the next check, which new sessions could otherwise delay
-    /// forever.
+    /// Whether the last job was a check. Waiting changes are then written before the next check,
+    /// because each new session requests one, and these could otherwise delay writes for ever.
     was_checked: bool,
     /// A write that a request has begun, and that the driver must await.
     handed_over: Option<Write>,
@@ -304,7 +304,9 @@ impl LoadedPartition {
         if self.is_confirmed_since(arrival) {
             return None;
         }
-        // `with_serving` would wake the caller again.
+
+        // The state is locked directly, because `with_serving` wakes the first waiting fetch, which
+        // may be the caller.
         let Phase::Serving(serving) = &mut self.inner.lock().phase else {
             return None;
         };
@@ -321,7 +323,9 @@ impl LoadedPartition {
             Some(began) if began >= arrival && serving.check.is_none() => &mut serving.writing,
             Some(_) | None => &mut serving.queued,
         };
-        // Fetches that do not wait leave at most one entry behind those that do.
+
+        // A fetch that does not wait for the outcome has closed its channel. Removing such an entry
+        // from the end keeps repeated fetches from making the list grow.
         waiting.pop_if(|it| it.is_closed());
         let (confirmation, outcome) = oneshot::channel();
         waiting.push(confirmation);

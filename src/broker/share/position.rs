@@ -75,7 +75,8 @@ impl Position {
             .map_err(Failure::Partition)?;
         let log_start = partition.replica.reader().log_start_offset();
         if self.wanted.offset < log_start {
-            // The log of a follower may begin anew at any offset.
+            // The records count as deleted only if this broker still leads. A follower may have
+            // restarted its log at any offset.
             partition.check_leader()?;
             partition.change(|state| state.skip_deleted(log_start))?;
             return Ok(None);

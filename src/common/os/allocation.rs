@@ -10,7 +10,7 @@ use super::system;
 #[cfg(any(test, feature = "sim"))]
 use super::{sim, sim_disk};
 
-/// Whether space is worth holding: the disk is real, and its data outlasts the process.
+/// Whether reserving space makes sense: the disk is real, and its data outlasts the process.
 pub fn is_useful() -> bool {
     #[cfg(any(test, feature = "sim"))]
     if sim::is_active() || sim_disk::is_recording() {
@@ -19,7 +19,7 @@ pub fn is_useful() -> bool {
     !disk::skips_syncs()
 }
 
-/// Whether the space of this directory is memory.
+/// Whether this directory is on a file system in memory, such as tmpfs.
 pub fn is_in_memory(dir: &Path) -> bool {
     system::is_in_memory(dir)
 }

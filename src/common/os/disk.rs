@@ -39,8 +39,8 @@ pub(super) fn skips_syncs() -> bool {
     SKIPS_SYNCS.load(Ordering::Relaxed)
 }
 
-/// How often this process has set the length of a file. While the number stays the same, so do the
-/// bytes of all files that are only appended to.
+/// How often this process has set the length of a file. As long as this number stays the same, no
+/// file was truncated, so a cached copy of a part of a segment is still valid.
 #[inline]
 pub fn truncation_count() -> u64 {
     with_truncations(|count| count.load(Ordering::SeqCst))
@@ -97,7 +97,7 @@ pub enum OpenMode {
     New,
 }
 
-/// Distinguishes the contents that a file has over time.
+/// Changes whenever a file is written or replaced.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct FileVersion {
     modified_secs: i64,
@@ -248,12 +248,14 @@ impl Disk {
         Ok(())
     }
 
-    /// Renames a file or directory that will be deleted. A longer name may need another block, so a
-    /// full disk leads to the deletion at once.
+    /// Renames a file or directory that will be deleted later. A longer name may need another
+    /// block, so on a full disk it is deleted at once instead.
     pub fn rename_or_remove(self, from: &Path, to: &Path) -> io::Result<()> {
         match self.rename(from, to) {
             Err(error) if is_full(&error) && from.is_dir() => {
-                // By their names, the segments of a log go before the file with its topic id.
+                // The listing is sorted, so the segments of a log are removed before
+                // `partition.metadata`. A crash in between cannot leave records without their topic
+                // id.
                 for file in self.list(from)?.iter().filter(|it| !it.is_dir) {
                     self.remove_file(&from.join(&file.name))?;
                 }
@@ -369,8 +371,9 @@ impl Disk {
 
     fn overwrite(self, path: &Path, content: &[u8]) -> io::Result<File> {
         let file = self.open(path, OpenMode::Write)?;
-        // ext4 starts to write a truncated file when it is closed, which doubles the cost of a new
-        // one.
+
+        // An empty file is not truncated. ext4 starts to write out a truncated file when it is
+        // closed, which would double the cost of each new file.
         if file.len()? > 0 {
             file.set_len(0)?;
         }
@@ -416,7 +419,9 @@ impl Disk {
             return Ok(0);
         }
         let meta = fs::metadata(path)?;
-        // New file systems give out the same inodes, but not all record the time of creation.
+
+        // The inode alone is not enough, because new file systems give out the same numbers. The
+        // time of creation is added where the file system records it.
         let created = meta.created().ok();
         let created = created.and_then(|it| it.duration_since(UNIX_EPOCH).ok());
         let text = format!("{} {}", meta.ino(), created.unwrap_or_default().as_nanos());
@@ -593,8 +598,9 @@ impl File {
             return Ok(());
         }
         self.0.sync_data().map_err(|error| {
-            // The kernel keeps the pages that it could not write, and never writes them again. The
-            // next process would take them for stored data and append behind a hole.
+            // The kernel keeps the pages that it could not write in its cache, and never tries to
+            // write them again. They are evicted here, because the next process would read them as
+            // if they were stored, and append behind a hole.
             system::evict(self);
             sync_error(error)
         })
@@ -634,8 +640,9 @@ pub fn with_suffix(path: &Path, suffix: &str) -> PathBuf {
     name.into()
 }
 
-/// The broker of the protocol tests has the hooks too, and they must cost it no system call or
-/// copy.
+/// Whether a simulation or a recording of disk operations is running. The broker that the protocol
+/// tests start is built with the hooks for these too, but must not pay for them with a system call
+/// or a copy.
 #[cfg(any(test, feature = "sim"))]
 fn is_simulated() -> bool {
     sim::is_active() || sim_disk::is_recording()

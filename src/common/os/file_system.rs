@@ -14,7 +14,7 @@ use super::{disk, system};
 #[cfg(any(test, feature = "sim"))]
 use super::{sim, sim_disk};
 
-/// The least number of directories whose syncs are replaced.
+/// With fewer directories than this, each syncs its own files.
 const DIRS_MIN: usize = 32;
 /// The bytes that a disk writes in less time than the syncs of one directory and its files take.
 const DIRTY_BYTES_PER_DIR: u64 = 256 << 10;
@@ -27,7 +27,9 @@ pub struct FileSystem {
     /// has seen them. So the descriptor must be older than the writes.
     dir: fs::File,
     device: u64,
-    /// The kernel reports a failure only once, so later syncs prove nothing. Locked during a sync.
+    /// Whether a sync has failed. The kernel reports a failure only once, so later syncs prove
+    /// nothing. The lock is held during a sync, so that no other one can succeed before the failure
+    /// is recorded.
     has_failed: Mutex<bool>,
 }
 

@@ -51,7 +51,8 @@ pub enum Shortage {
 }
 
 impl Shortage {
-    /// The kernel assigns the lowest free number, so all below that of `opened` were in use.
+    /// The shortage at the time when `opened` was opened. The kernel always assigns the lowest free
+    /// descriptor, so its number shows how many were in use.
     pub fn shown_by(opened: &impl AsFd) -> Self {
         // This saves a system call while there is no shortage.
         static FIRST_RESERVED: AtomicUsize = AtomicUsize::new(0);

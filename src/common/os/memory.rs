@@ -12,9 +12,11 @@ use super::{allocator, clock, node_threads, process, system};
 /// The memory of a machine that does not report it.
 const ASSUMED_BYTES: u64 = 4 << 30;
 
-/// The messages between nodes must fit into the limits of the smallest node.
+/// The least memory that a node is assumed to have. Its limits are derived from its memory, and the
+/// messages between nodes must fit into the limits of the smallest one.
 const NODE_BYTES_MIN: usize = 128 << 20;
-/// The use is measured whenever it may have grown by this much, and so never on an idle node.
+/// The memory in use is measured again whenever it may have grown by this much. So an idle node
+/// never measures it.
 const UNMEASURED_BYTES_MAX: usize = 1 << 20;
 
 static USED_BYTES: AtomicUsize = AtomicUsize::new(0);
@@ -36,7 +38,8 @@ pub fn used() -> usize {
     USED_BYTES.load(Ordering::Relaxed)
 }
 
-/// The memory that stays free for the coordinators of another broker.
+/// The memory that is kept free so that this node can take over the coordinators of a broker that
+/// fails.
 pub fn kept_for_failover() -> usize {
     share_of_node(
         FAILOVER_BYTES
@@ -50,18 +53,21 @@ pub fn keep_for_failover(change: isize) {
     FAILOVER_BYTES.fetch_add(change, Ordering::Relaxed);
 }
 
-/// Whether a node has to choose who may store more.
+/// Whether more than half of the node's memory is in use, so that it has to limit what clients
+/// store.
 #[inline]
 pub fn is_scarce(used: usize, node_bytes: usize) -> bool {
     used > node_bytes / 2
 }
 
-/// What clients may still store. An eighth remains for requests.
+/// The bytes that all clients together may still make this node store. An eighth of its memory
+/// always remains for requests.
 pub fn free_for_clients(used: usize, node_bytes: usize) -> usize {
     (node_bytes / 8 * 7).saturating_sub(used)
 }
 
-/// The same for one user. Even without free memory, one who has stored little is served.
+/// The limit for what one user stores. It never falls below 1/128 of the node's memory, so a user
+/// who has stored little is served even if nothing is free.
 pub fn share_of_user(used: usize, node_bytes: usize) -> usize {
     free_for_clients(used, node_bytes).max(node_bytes / 128)
 }
@@ -87,7 +93,8 @@ pub fn note_freed(bytes: usize) {
 /// Returns free memory to the system, and measures what remains.
 #[cold]
 pub fn release() -> usize {
-    // Refused clients try again at once, and a release visits all pages of this thread.
+    // Pages are released at most once in 100 ms. Refused clients try again at once, and each
+    // release visits all pages of this thread.
     static LAST_PERIOD: AtomicU64 = AtomicU64::new(u64::MAX);
     let period = clock::stopwatch_nanos() / 100_000_000;
     if LAST_PERIOD.swap(period, Ordering::Relaxed) != period {
@@ -148,8 +155,8 @@ fn share_of_node(bytes: u64) -> usize {
 
 type ReadFile<'a> = &'a dyn Fn(&Path) -> Option<String>;
 
-/// The limits of all groups above that of the process apply too. In a container, the root is its
-/// group.
+/// The lowest memory limit of the process's control group and all groups above it. In a container,
+/// the process's own group appears as the root.
 fn of_control_groups(read: ReadFile<'_>) -> Option<u64> {
     read("/proc/self/cgroup".as_ref())?
         .lines()

@@ -153,7 +153,7 @@ impl NodeThreads {
     }
 }
 
-/// Adds one to a number of the state until it is dropped.
+/// A guard that counts one thread or runtime in the node's state for as long as it exists.
 struct Counted {
     node: Arc<NodeThreads>,
     number: fn(&mut State) -> &mut usize,

@@ -62,8 +62,9 @@ pub struct CleanableRange {
     pub(crate) clean_bytes: u64,
     /// The size in bytes of the part that would be compacted.
     pub(crate) dirty_bytes: u64,
-    /// The part of `clean_bytes` in obsolete markers that are due. Kafka counts them as clean, so
-    /// its compactions of small transactions become ever rarer, and the log grows for ever.
+    /// The bytes within `clean_bytes` that belong to obsolete transaction markers which a
+    /// compaction can now remove. They count as dirty. Kafka counts them as clean, so with many
+    /// small transactions its compactions become ever rarer, and the log grows without limit.
     pub(crate) marker_bytes: u64,
     /// The time since the oldest dirty record exceeded `max.compaction.lag.ms`, or 0.
     pub delay_ms: i64,

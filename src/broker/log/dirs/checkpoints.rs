@@ -57,10 +57,12 @@ impl LogDirs {
         self.dirs().into_iter().filter_map(write).collect()
     }
 
+    /// Writes the recovery points of one log directory. Returns the directory if it has failed.
     pub fn checkpoint_points(&self, dir: &Arc<LogDir>) -> Option<FailedDir> {
         self.write_in(dir, &|| write_points(dir, &self.logs_in_dir(dir)))
     }
 
+    /// Writes the log start offsets of one log directory. Returns the directory if it has failed.
     pub fn checkpoint_starts(&self, dir: &Arc<LogDir>) -> Option<FailedDir> {
         self.write_in(dir, &|| write_starts(dir, &self.logs_in_dir(dir)))
     }
@@ -159,6 +161,7 @@ impl LogDirs {
             .collect()
     }
 
+    /// Writes the high watermarks of one log directory. Returns the directory if it has failed.
     pub fn checkpoint_high_watermarks(
         &self,
         dir: &Arc<LogDir>,

@@ -1,4 +1,5 @@
-//! The file in which a log directory stores its [`SyncProof`]. It exists only while some topic
+//! The file in which a log directory stores its [`SyncProof`]: the topics whose acknowledged
+//! records are all synced, so that a crash cannot have taken any. It exists only while some topic
 //! syncs every record.
 //!
 //! The file names the processes for which it holds. So it proves nothing in a copy from the time of
@@ -90,7 +91,8 @@ impl ProofFile {
         self.store(SyncedTopics::default())
     }
 
-    /// States that these topics have no acknowledged record that is not synced, from now on.
+    /// Stores that from now on every acknowledged record of these topics is synced. The caller has
+    /// flushed their logs.
     pub fn store(&self, topics: SyncedTopics) -> Result<(), Fault> {
         let processes = Vec::from_iter(self.process.get().copied());
         self.replace(SyncProof { processes, topics })

@@ -1,8 +1,9 @@
 //! What tiered storage needs of the log directories: a place for its cache, a reserve, and the logs
 //! whose first segments are in remote storage.
 //!
-//! A log that Apache Kafka has tiered has no mark. Opening it would raise its log start offset to
-//! the first local segment and cut its leader epochs. Kafka would then delete the remote segments.
+//! A tiered log stores its log start offset in a *mark* (see `mark.rs`), which a log that Apache
+//! Kafka has tiered lacks. Opening such a log would raise its log start offset to the first local
+//! segment and cut its leader epochs. Kafka would then delete the remote segments.
 
 use std::path::{Path, PathBuf};
 
@@ -53,7 +54,9 @@ impl LogWithRemotePart {
 }
 
 impl LogDirs {
-    /// The logs must not be loaded yet. Files that cannot be read are left to their loading.
+    /// Finds the log of a partition if its first records are in remote storage. The logs must not
+    /// be loaded yet. Files that cannot be read are ignored here, and reported when the log is
+    /// loaded.
     pub fn find_log_with_remote_part(
         &self,
         partition: &TopicPartition,

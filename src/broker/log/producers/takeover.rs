@@ -1,15 +1,19 @@
 //! Unknown producers at a leader that has just taken over.
 //!
-//! Java's producer sends to a new leader while earlier batches are still under way to the former
-//! one. A log that does not know the producer would store the later batch, and could then never
-//! store the earlier ones. So it refuses such a batch once. A retry begins with the oldest open
-//! batch, so the same sequence returns only from a producer whose state has expired.
+//! Java's producer sends to a new leader while its earlier batches are still on their way to the
+//! former one. A log that does not know the producer would accept the later batch, and could then
+//! never store the earlier ones.
+//!
+//! So the new leader refuses such a batch once. The producer then retries, beginning with its
+//! oldest unacknowledged batch. If the same batch comes again, there is no earlier one: the
+//! producer is unknown only because its state has expired, and the batch is accepted.
 
 use barnabas_base::FastMap;
 use barnabas_protocol::records::batch::BatchHeader;
 use barnabas_protocol::refused_batches::REQUEST_TIME_MAX;
 
-/// The most producers that wait at once. Further ones may begin with any batch, as in Kafka.
+/// The largest number of refused producers that are remembered. Further ones may begin with any
+/// batch, as in Kafka.
 const PRODUCERS_MAX: usize = 256;
 
 #[derive(Debug)]

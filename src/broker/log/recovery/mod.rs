@@ -348,7 +348,9 @@ fn finish_interrupted_changes(options: &LogOpenOptions) -> Result<StoredFiles, F
         .iter()
         .filter_map(|(_, name)| ContiguousRange::parse(name));
     let ranges: Vec<_> = ranges.collect();
-    // The segments below the mark were being deleted, so some of them may be missing.
+
+    // A tiered log stores its first local offset before it deletes the segments below (see
+    // `mark.rs`). A crash may have interrupted that deletion, so it is completed here.
     let first_kept = mark.map_or(0, |it| it.local_start.0);
     let mut live = Vec::new();
     let mut has_stray_segments = false;

@@ -98,7 +98,8 @@ impl ReplicaManager {
         }
     }
 
-    /// Returns the late transactions, and watches the partitions again that still have an open one.
+    /// Returns the late transactions of these partitions. Those that still have an open transaction
+    /// are queued for the next check.
     fn check_transactions(&self, keys: HashSet<PartitionKey>) -> LateTransactions {
         let check = |key: PartitionKey| {
             let partition = self.partition(key.0, key.1)?;

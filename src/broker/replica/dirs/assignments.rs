@@ -39,7 +39,8 @@ impl ReplicaManager {
     }
 
     /// Lets another replica lead a partition whose log cannot be created here (see
-    /// `withdrawal.rs`). Followers stay, since no leader would remain if all disks are full.
+    /// `withdrawal.rs`). Only a leader withdraws in this way. If followers did too and all disks
+    /// were full, no replica would be left to lead.
     pub(crate) fn withdraw_without_log(&self, key: PartitionKey, state: &LeaderAndIsr) {
         if state.leader == self.node && state.isr.len() > state.required_in_sync() {
             self.withdrawn_creations.lock().insert(key);

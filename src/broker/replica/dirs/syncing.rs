@@ -1,4 +1,5 @@
-//! Keeps the proof of each log directory true while options change (see `log/dirs/proof_file.rs`).
+//! Each log directory stores a *proof*: the list of topics whose acknowledged records are all
+//! synced (see `log/dirs/proof_file.rs`). This file keeps that list true while options change.
 //!
 //! A topic leaves the proof before any of its logs stops syncing. It enters the proof after all of
 //! them have the option and have synced their earlier records.
@@ -21,8 +22,8 @@ const LOGGER: &str = "barnabas::replica::dirs::syncing";
 const THREADS_MAX: usize = 32;
 
 impl ReplicaManager {
-    /// Must precede the opening of the logs, since the options may have changed while the node was
-    /// down.
+    /// Removes the topics that no longer sync every record from all proofs. This must precede the
+    /// opening of the logs, since the options may have changed while the node was down.
     pub(super) fn restrict_proofs_at_start(&self, image: &MetadataImage) {
         let topics = config::synced_topics(&self.options.current(), image);
         for dir in self.dirs.dirs() {
@@ -32,7 +33,8 @@ impl ReplicaManager {
         }
     }
 
-    /// Lets `update` give the current options to logs in these directories. Blocks on disk I/O.
+    /// Runs `update`, which gives the current options to the logs in these directories. Their
+    /// proofs are restricted before it and extended after it. Blocks on disk I/O.
     pub(crate) fn with_current_options(
         &self,
         dirs: &[Arc<LogDir>],

@@ -25,7 +25,8 @@ pub(crate) struct IsrLimits {
     pub(crate) min_in_sync: usize,
     /// `replica.lag.time.max.ms`.
     pub(crate) lag_max: Duration,
-    /// Whether each replica that can be elected must have the acknowledged deletions, too.
+    /// Whether DeleteRecords is acknowledged only when every replica that can be elected has the
+    /// new log start offset.
     pub(crate) keeps_deletions: bool,
 }
 
@@ -60,7 +61,8 @@ impl LeaderAndIsr {
         self.limits.min_in_sync.min(self.replicas.len())
     }
 
-    /// An only replica lacks nothing, although it is outside the ISR while its broker starts.
+    /// Whether all replicas are in the ISR. That always counts as true for a single replica, which
+    /// lacks no records even while it is outside the ISR during the start of its broker.
     pub(crate) fn has_all_in_sync(&self) -> bool {
         self.replicas.len() == 1 || self.replicas.iter().all(|id| self.isr.contains(id))
     }

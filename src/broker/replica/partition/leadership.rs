@@ -119,8 +119,9 @@ impl Leadership {
         matches!(self.role, Role::Following { .. }) && self.state.leader_epoch == epoch
     }
 
-    /// Whether a client that takes this node for the leader probably has newer metadata. The
-    /// clients of a former leader have older metadata instead.
+    /// Whether a client that takes this follower for the leader probably has newer metadata than
+    /// this node. That is likely if this node is in the ISR, and so can have been elected. It is
+    /// not if this node was the previous leader, whose clients have older metadata instead.
     pub(super) fn may_have_been_elected(&self) -> bool {
         matches!(self.role, Role::Following { is_predecessor, .. } if !is_predecessor)
             && self.state.isr.contains(&self.local_node)
@@ -361,8 +362,9 @@ impl Leadership {
         follower.is_some_and(|it| it.park(fetch, parking))
     }
 
-    /// Whether the partition has to be queued for [`Self::check_lag`]; true once for each check. A
-    /// follower at the log end is in sync even if it is silent, so an idle partition needs none.
+    /// Returns true if the partition has to be queued for [`Self::check_lag`], and then false until
+    /// that check has run. A follower at the log end is in sync even if it does not fetch, so an
+    /// idle partition needs no check.
     pub(super) fn begin_lag_watch(&mut self, log_end_offset: i64) -> bool {
         let Role::Leading(leading) = &mut self.role else {
             return false;

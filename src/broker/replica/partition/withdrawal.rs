@@ -44,7 +44,8 @@ impl Withdrawal {
         if state.leader != node {
             self.is_requested = state.isr.contains(&node);
         } else if state.isr.len() > state.required_in_sync()
-            // Followers that lack records may withdraw as well, which would leave no leader.
+            // The followers' disks may be full too. Those that lack records will withdraw, so with
+            // uncommitted records this leader might leave no replica to lead.
             && is_all_committed
             && self.next_handover.is_none_or(|at| at <= now)
         {

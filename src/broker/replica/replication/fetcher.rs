@@ -109,15 +109,17 @@ struct Followed {
 }
 
 impl Followed {
-    /// Whether the partition belongs in every request until its next result, whatever happens to
-    /// throttles and to the ISR.
+    /// Whether the partition can stay in the fetch session as it is until the leader returns
+    /// something for it. That is so if its fetches succeed and it keeps pace, because no change of
+    /// a throttle or of the ISR can then take it out of a request.
     fn is_settled(&self) -> bool {
         matches!(self.state, FetchState::Fetching)
             && self.throttle.keeps_pace(self.position.log_end_offset)
     }
 
-    /// Stores in the partition whether its leader serves it, which decides about reads of
-    /// consumers.
+    /// Stores in the partition whether its leader currently answers the fetches for it. Only then
+    /// do the responses to this fetcher count as contact with the leader, which consumers that read
+    /// from this follower need (see `leader_contact`).
     fn share_responses(&mut self, responses: Option<&Arc<ResponseTime>>) {
         let epoch = self.position.leader_epoch;
         let is_served = responses.is_some();

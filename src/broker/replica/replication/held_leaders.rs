@@ -87,9 +87,9 @@ impl Partition {
         is_held
     }
 
-    /// Whether the log may have got only markers since a rebuild of the quorum. An earlier leader
-    /// may then have continued behind adopted segments, and failed before this replica has followed
-    /// it.
+    /// Whether the log may have got nothing but transaction markers since the quorum was rebuilt,
+    /// as a restore does. An earlier leader may then have continued its log behind the segments in
+    /// remote storage, and failed before this replica has followed it.
     fn may_be_restored(&self, epoch: LeaderEpoch) -> bool {
         let log = self.reader();
         let offset = (log.log_end_offset() - MARKERS_MAX - 1).max(log.log_start_offset());

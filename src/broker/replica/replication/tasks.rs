@@ -100,8 +100,9 @@ impl Fetchers {
         let changed = (self.basis == basis).then_some(&changed);
         self.basis = basis;
         let mut followed = self.followed_partitions(image, fetchers, changed);
-        // A fetcher without partitions stays, so that it replaces its fetch session later instead
-        // of occupying another one.
+
+        // A fetcher without partitions stays. When it gets partitions again, its new fetch session
+        // replaces its old one at the leader, instead of occupying a second place in that cache.
         self.running.retain(|id, fetcher| {
             let key = FetcherKey {
                 leader: id.leader,

@@ -162,7 +162,9 @@ impl Partition {
                 .map_err(|fault| self.write_failed(fault))?;
             let tail = log.tail(offset);
             let before = (log.log_start_offset(), self.dir().id());
-            // The copy may take minutes, and a wait for the log counts as a disk that hangs.
+
+            // The copy may take minutes. It runs without the lock, because anybody who waited that
+            // long for the log would make the disk count as hanging.
             drop(log);
             let dir = tail.set_aside().map_err(|fault| {
                 // The copy ran without the lock. If retention, a move or a change of the role has

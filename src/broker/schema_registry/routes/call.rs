@@ -130,7 +130,8 @@ pub(super) struct Call<'a> {
     pub(super) default_level: Level,
     pub(super) budget: Budget,
     pub(super) permissions: &'a dyn Permissions,
-    /// A list reads parameters for each of its items, so that must not cost more in a long query.
+    /// The parameters by name. A list looks some of them up for each of its items, which must not
+    /// get slower with a long query.
     query: BTreeMap<String, Vec<String>>,
     body: &'a [u8],
 }
@@ -199,7 +200,8 @@ impl<'a> Call<'a> {
             .is_ok()
     }
 
-    /// Without a subject, the operation concerns the whole registry.
+    /// Fails unless the caller may perform the operation on the subject, or on the whole registry
+    /// for `None`. The decision is logged.
     pub(super) fn authorize(&self, operation: Operation, subject: Option<&str>) -> Result<()> {
         // A denial names the topic for which an administrator would add an ACL.
         let (decision, topic) = match subject {

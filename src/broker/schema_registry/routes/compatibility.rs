@@ -13,10 +13,12 @@ use barnabas_schemas::json::Json;
 use barnabas_schemas::limits::Budget;
 use barnabas_schemas::schema::Schema;
 
-/// A check against many versions may take as long as so many single ones at their limit.
+/// A check against many versions gets the budget of one comparison for each, but for at most this
+/// many.
 const BUDGETS_MAX: usize = 8;
 
-/// `version` is the one in the path, if there is one; `None` within it stands for the latest.
+/// Tests whether the schema of a request is compatible, without registering it. `version` is `None`
+/// if the path names no version, and `Some(None)` if it names the latest.
 pub(super) fn test(call: &Call<'_>, subject: &str, version: Option<Option<i32>>) -> Result<Done> {
     let state = call.state;
     let is_verbose = call.flag("verbose");

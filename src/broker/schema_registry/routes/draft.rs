@@ -29,14 +29,16 @@ pub(super) struct Draft {
 
 /// A draft in the form in which it would be stored.
 pub(super) struct Parsed {
-    /// A text that cannot be parsed can still equal a stored one, or be imported.
+    /// The schema, or the error of its parser. That error is not returned at once, because a text
+    /// that cannot be parsed can still equal a stored one, or be imported.
     pub(super) schema: Result<Schema>,
     text: String,
     format: Format,
     references: Vec<Reference>,
     printed: Option<Printed>,
     pub(super) forms: Forms,
-    /// Why only a version that exists already may have this schema.
+    /// The error for registering this schema as a new version. It can still match a version that
+    /// exists.
     pub(super) flaw: Option<Error>,
 }
 
@@ -93,7 +95,8 @@ impl Draft {
         self.references.clone_from(&content.references);
     }
 
-    /// An import keeps the schema as it is, and has no rules for new ones.
+    /// Parses the schema. An import is neither normalized nor checked by the stricter rules for new
+    /// schemas.
     pub(super) fn parse(
         &self,
         call: &Call<'_>,
@@ -113,7 +116,9 @@ impl Draft {
     }
 
     fn unparsed(&self, call: &Call<'_>, why: &Invalid, is_import: bool) -> Parsed {
-        // The parsers of Protobuf differ in what they accept.
+        // The parsers of Protobuf differ in what they accept, so another registry may have stored a
+        // text that this one cannot parse. It may be imported if it looks like a schema and all its
+        // references exist.
         let is_importable = is_import
             && self.format == Format::Protobuf
             && self.text.contains('{')

@@ -9,15 +9,16 @@ use barnabas_schemas::limits::Invalid;
 use barnabas_schemas::protobuf::{KeptOptions, Positions, is_built_in};
 use barnabas_schemas::schema::{Format, Schema};
 
-/// A member of the record of a version that was made of a descriptor, and has all its options.
+/// The name of a member in the stored record of a version. It marks a Protobuf schema that was
+/// registered as a binary descriptor, and whose text has all options of that descriptor.
 pub(super) const HAS_ALL_OPTIONS: &str = "hasAllOptions";
 
 /// How close a version is to a request, the closest first.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Match {
     Equal,
-    /// It is what Confluent's registry stores of this descriptor. A registration needs no new
-    /// version.
+    /// The version is what Confluent's registry stores of this Protobuf descriptor, which lacks
+    /// some options. A registration needs no new version.
     Abridged,
     /// A serializer can use its id. It has options that the serializer drops, or Java's readers get
     /// an error for a record whose type is a nested message after a map.
@@ -26,7 +27,8 @@ pub(super) enum Match {
     Misleading,
 }
 
-/// What the schema of a request is compared by.
+/// The hashes and the positions of messages by which the schema of a request is compared with
+/// stored versions.
 #[derive(Default)]
 pub(super) struct Forms {
     essences: Vec<Hash>,
@@ -34,7 +36,7 @@ pub(super) struct Forms {
     may_be_generated: bool,
     /// The ways in which the sender may count its messages.
     positions: [Positions; 2],
-    /// Those before a normalization.
+    /// The positions of the messages as they were sent, before any normalization.
     sent_positions: Positions,
 }
 
@@ -117,7 +119,8 @@ pub(super) struct Wanted<'a> {
 }
 
 impl Wanted<'_> {
-    /// The newest of the closest versions.
+    /// Returns the version of the subject that matches best, and the newest one if several match
+    /// equally well.
     pub(super) fn find_in<'a>(
         &self,
         state: &'a State,

@@ -16,7 +16,8 @@ use barnabas_schemas::protobuf;
 use barnabas_schemas::schema::Format;
 use barnabas_security::acl::Operation;
 
-/// As in Confluent's registry, further schemas need an offset.
+/// The most schemas in one response. As in Confluent's registry, a client gets further ones with
+/// the parameter `offset`.
 const LISTED_SCHEMAS_MAX: usize = 1000;
 const LIST_BYTES_MAX: usize = 32 << 20;
 
@@ -154,7 +155,8 @@ pub(super) fn require_subject(call: &Call<'_>, subject: &str, with_deleted: bool
     any.map(drop).ok_or_else(|| Error::no_subject(subject))
 }
 
-/// The latest version is never a deleted one.
+/// Finds a version by its number, or the latest one for `None`. The latest version is never a
+/// soft-deleted one, even with `with_deleted`.
 pub(super) fn find<'a>(
     call: &Call<'a>,
     subject: &str,
@@ -221,7 +223,8 @@ pub(super) fn by_metadata(call: &Call<'_>, subject: &str) -> Result<Done> {
     .map(Done::from)
 }
 
-/// The caller must be allowed to read one of the versions that have the schema.
+/// Returns the schema with this id, and the version through which the caller may read it. Fails if
+/// the caller may read none of the versions that have the schema.
 fn visible<'a>(call: &Call<'a>, id: i32) -> Result<(&'a Content, Named<'a>)> {
     let registered = call
         .state

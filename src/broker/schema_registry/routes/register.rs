@@ -57,7 +57,8 @@ pub(super) fn look_up(call: &Call<'_>, subject: &str) -> Result<Done> {
     Ok(Done::from(reads::describe(call, Some(subject), found)?).showing((subject, found)))
 }
 
-/// A new version takes over the annotations of the latest one and of the config.
+/// The annotations of a new version: those of the request or else of the latest version, merged
+/// with the defaults and overrides in the config.
 fn inherited(state: &State, subject: &str, draft: &Draft, config: &Config) -> Annotations {
     let own = match state.latest(subject) {
         Some(latest) => draft.annotations.or(&latest.content.annotations),
@@ -82,7 +83,9 @@ pub(super) fn register(call: &Call<'_>, subject: &str) -> Result<Done> {
     }
     let parsed = draft.parse(call, &config, is_import)?;
     let has_settings = (config.defaults(), config.overrides()) != Default::default();
-    // A serializer gets the id of its schema in any mode.
+
+    // An existing schema is looked up before the mode is checked, so that a serializer gets its id
+    // even from a read-only subject.
     if !has_settings
         && let Some(found) = existing(
             state,
@@ -166,7 +169,8 @@ fn existing<'a>(
 fn check_mode(call: &Call<'_>, subject: &str, mode: Mode, draft: &Draft) -> Result<()> {
     mode.check_writable(Some(subject))?;
     match (mode == Mode::Import, draft.id) {
-        // All subjects share the ids.
+        // An import chooses its id, and all subjects share the ids. So it needs the permission for
+        // the whole registry.
         (true, Some(_)) => call.authorize(Operation::AlterConfigs, None),
         (true, None) => Err(Error::not_permitted(format_args!(
             "Subject {subject} is not in read-write mode: an import needs an id"
@@ -190,7 +194,8 @@ fn checked(
         return Err(flaw.clone());
     }
     if call.flag("force") {
-        // That is the permission with which the caller could set the level NONE.
+        // `force` skips the compatibility check. It needs the permission with which the caller
+        // could also switch that check off, by setting the level NONE.
         call.authorize(Operation::AlterConfigs, Some(subject))?;
     } else if !is_import {
         let schema = parsed.schema.as_ref().map_err(Error::clone)?;
@@ -241,7 +246,9 @@ fn add(
         other_fields,
     };
     let mut records = vec![version.to_record(subject)];
-    // A schema that returns replaces its soft-deleted versions.
+
+    // If this schema had earlier versions in the subject that are soft-deleted, they are now
+    // deleted for good, unless another schema refers to them.
     for replaced in state
         .uses_in(id, subject)
         .filter(|it| it.is_deleted && it.number < number)

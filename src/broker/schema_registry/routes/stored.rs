@@ -95,7 +95,8 @@ pub(super) fn printed_of(schema: &Schema, budget: &Budget) -> Result<Printed, In
 }
 
 pub(super) fn printed<'a>(state: &State, content: &'a Content) -> Option<&'a Printed> {
-    // A reference may still be imported, so its absence is not remembered.
+    // The result is cached, also if the text cannot be parsed. A missing reference may still be
+    // imported, so in that case nothing is cached.
     if content.printed.get().is_none() {
         imports(state, &content.references).ok()?;
     }

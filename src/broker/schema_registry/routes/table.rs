@@ -25,7 +25,8 @@ fn split(request: &Request) -> (Vec<String>, &str) {
     (parts, query)
 }
 
-/// The result of a request that any broker can give. Most serializers begin with one that gets 404.
+/// The result of a request that needs no schemas, so that any broker can answer it. That includes
+/// unknown paths: most serializers begin with a request that gets 404.
 pub(crate) fn without_state(request: &Request, cluster_id: &str) -> Option<Result<Done>> {
     let (path, _) = split(request);
     let json = match Vec::from_iter(path.iter().map(String::as_str))[..] {
@@ -62,8 +63,8 @@ pub(crate) fn without_state(request: &Request, cluster_id: &str) -> Option<Resul
     })
 }
 
-/// Whether a request reads one schema that it names exactly. No later registration changes its
-/// success.
+/// Whether a request reads one schema that it names exactly, by its id, version or text. If such a
+/// request succeeds on an old state, no later registration makes that response wrong.
 pub(crate) fn names_one_schema(request: &Request) -> bool {
     let (path, _) = split(request);
     match (
@@ -185,7 +186,7 @@ fn of_settings(call: &Call<'_>, method: &str, kind: &str, subject: Option<&str>)
     }
 }
 
-/// The subject for which this one stands. The caller needs the permission for both.
+/// Resolves a subject that is an alias of another one. The caller needs the permission for both.
 fn aliased(call: &Call<'_>, subject: &str, operation: Operation) -> Result<String> {
     let subject = unqualified(subject)?;
     call.authorize(operation, Some(subject))?;

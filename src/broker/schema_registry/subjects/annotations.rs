@@ -22,7 +22,8 @@ pub(crate) const RULE_FIELDS: [&str; 10] = [
     "onFailure",
 ];
 
-/// Each is an object or null, in a form in which equal ones are equal.
+/// The metadata and the rule set. Each is an object or null, and is normalized, so that `==`
+/// compares their meaning.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Annotations {
     pub metadata: Json,
@@ -38,7 +39,8 @@ impl Annotations {
         }
     }
 
-    /// Takes from `earlier` what these lack as a whole.
+    /// Returns these annotations, with the metadata or the rule set of `earlier` where one is
+    /// missing altogether.
     pub(crate) fn or(&self, earlier: &Self) -> Self {
         let pick =
             |own: &Json, earlier: &Json| if *own == Json::Null { earlier } else { own }.clone();
@@ -157,7 +159,7 @@ fn is_empty(json: &Json) -> bool {
         || json.as_array().is_some_and(<[_]>::is_empty)
 }
 
-/// Clients differ in whether they send empty members, and in the order of maps and sets.
+/// Normalizes a value: removes empty members, and sorts maps and sets. Clients differ in both.
 fn tidy(json: &Json, key: &str) -> Json {
     match json {
         Json::Object(members) => {

@@ -11,7 +11,7 @@ use crate::subjects::state::{State, Version};
 use barnabas_base::{TopicId, Uuid};
 use barnabas_schemas::json::Json;
 
-/// The largest schema fits with several references.
+/// The largest size of an excerpt, which is enough for the largest schema with several references.
 const BYTES_MAX: usize = 4 << 20;
 /// The room for further subjects with the same id, through which other users may read it.
 const OTHER_USES_BYTES_MAX: usize = 64 << 10;
@@ -159,7 +159,7 @@ impl KeptExcerpts {
             };
         }
         let former = excerpt.id.and_then(|id| self.by_id.get(&id).copied());
-        // Responses can overtake each other.
+        // Responses can overtake each other, so an excerpt must not replace a newer one.
         if former.is_some_and(|it| it.0 > excerpt.end_offset) {
             return;
         }
@@ -200,7 +200,7 @@ impl KeptExcerpts {
 pub(crate) fn apply_newer(state: &mut State, end_offset: i64, excerpts: &[Arc<Excerpt>]) {
     let newer = excerpts.iter().filter(|it| it.end_offset > end_offset);
     for record in newer.flat_map(|it| &it.records) {
-        // The leader has counted the oddities.
+        // The error is ignored, because the leader has already reported the records that it skips.
         let _ = state.apply(record);
     }
 }

@@ -114,8 +114,9 @@ impl SharePartition {
         self.window.change_parts(&parts, |entry, kind| {
             tally.records[*kind as usize] += entry.len().unsigned_abs();
             let Some(lock) = &mut entry.lock else {
-                // The records are deleted. Another leader may still have them, until that is
-                // stored.
+                // The records were deleted from the log and archived. The response still waits
+                // until that is stored, because a new leader might have the records and deliver
+                // them again.
                 tally.needs_write |= !entry.is_stored();
                 return;
             };
