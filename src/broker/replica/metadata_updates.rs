@@ -27,8 +27,12 @@ const LOGGER: &str = "barnabas::replica::metadata_updates";
 
 const THREADS_MAX: usize = 16;
 
-/// A topic, a partition index and the registration of this partition in the metadata.
-type RegisteredPartition<'a> = (&'a Arc<Topic>, i32, &'a Arc<topics::Partition>);
+/// A partition with its registration in the metadata.
+pub(super) struct RegisteredPartition<'a> {
+    pub(super) topic: &'a Topic,
+    pub(super) index: i32,
+    pub(super) registration: &'a topics::Partition,
+}
 
 impl ReplicaManager {
     /// Applies the queued changes of one directory: first the removals, then the new and changed
@@ -75,7 +79,11 @@ impl ReplicaManager {
             let topic = image.topics.topic_by_id(*id)?;
             let partition = topic.partitions.get(index)?;
             let is_here = partition.replicas.contains(&self.node);
-            is_here.then_some((topic, *index, partition))
+            is_here.then_some(RegisteredPartition {
+                topic,
+                index: *index,
+                registration: partition,
+            })
         };
         let changed = update.changed.iter().filter_map(registered).collect();
         self.with_current_options(std::slice::from_ref(dir), image, |config_of| {
@@ -113,7 +121,7 @@ impl ReplicaManager {
         config_of: ConfigOf<'_>,
     ) {
         let mut configs = HashMap::new();
-        for (topic, _, _) in &partitions {
+        for RegisteredPartition { topic, .. } in &partitions {
             configs
                 .entry(topic.id)
                 .or_insert_with(|| config_of(&topic.name));
@@ -121,14 +129,19 @@ impl ReplicaManager {
         let has_new_logs = AtomicBool::new(false);
         // A new log needs no sync, and more threads would only compete for the log directory.
         let threads = || thread::available_parallelism().map_or(1, |it| THREADS_MAX.min(it.get()));
-        tasks::for_each_on_threads(&partitions, threads, |(topic, index, registration)| {
+        tasks::for_each_on_threads(&partitions, threads, |it| {
+            let RegisteredPartition {
+                topic,
+                index,
+                registration,
+            } = *it;
             let _operation = dir.map(|it| it.watch.begin());
             let config = &configs[&topic.id];
             let create = || {
                 has_new_logs.store(true, Ordering::Relaxed);
-                self.create_partition(topic, *index, registration, config, dir.map(LogDir::id))
+                self.create_partition(topic, index, registration, config, dir.map(LogDir::id))
             };
-            if let Some(partition) = self.partition(topic.id, *index).or_else(create) {
+            if let Some(partition) = self.partition(topic.id, index).or_else(create) {
                 self.update_partition(image, &partition, registration, config);
             }
         });
