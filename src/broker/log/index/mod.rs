@@ -15,6 +15,7 @@ pub(super) mod offset_index;
 pub(super) mod time_index;
 pub mod txn_index;
 
+use std::ops::Range;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
@@ -248,17 +249,7 @@ impl<const N: usize> SparseIndex<N> {
         let is_further = window.entries.last().is_some_and(&is_before);
         drop(window);
         let search_from = |first: usize, count: usize| {
-            let entries = self.read_entries(first, len.min(first + count))?;
-            let found = Neighbours::within(first, &entries, len, &is_before);
-            self.keep_window(
-                SearchWindow {
-                    first_index: first,
-                    entries,
-                    generation,
-                },
-                len,
-            );
-            Ok::<_, Fault>(found)
+            self.search_block(first..len.min(first + count), len, generation, &is_before)
         };
 
         // A consumer that reads on wants the block after the window. That block begins with the
@@ -291,15 +282,26 @@ impl<const N: usize> SparseIndex<N> {
         }))
     }
 
-    /// Keeps entries that were just read for the next search. `len` is the length of the index.
-    fn keep_window(&self, new: SearchWindow<N>, len: usize) {
+    /// Reads and searches a block of the index, and keeps it as the window for the next search.
+    /// `len` and `generation` are those at the start of the whole search.
+    fn search_block(
+        &self,
+        block: Range<usize>,
+        len: usize,
+        generation: u64,
+        is_before: impl Fn(&[u8; N]) -> bool,
+    ) -> Result<Option<Neighbours<N>>, Fault> {
+        let entries = self.read_entries(block.start, block.end)?;
+        let found = Neighbours::within(block.start, &entries, len, is_before);
         let mut window = self.window.lock();
 
         // A short index keeps no window. It is read with one system call anyway, and a node can
         // have very many of them. Entries that were read before a truncation are not kept either.
-        if len > SEARCH_BLOCK_ENTRIES && window.generation == new.generation {
-            *window = new;
+        if len > SEARCH_BLOCK_ENTRIES && window.generation == generation {
+            window.first_index = block.start;
+            window.entries = entries;
         }
+        Ok(found)
     }
 
     /// The index entries from `low` up to, but not including, `high`.
