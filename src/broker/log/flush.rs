@@ -232,10 +232,9 @@ impl Log {
 
     fn remove_resume_point(&self, resume_point: LogPosition) -> Result<(), Fault> {
         let offset = resume_point.offset;
-
-        // A roll has started a segment at this offset since. The same file is now the producer
-        // snapshot of that segment, and must stay.
         if self.segments.iter().any(|one| one.base_offset == offset) {
+            // A roll has started a segment at this offset since. The same file is now the producer
+            // snapshot of that segment, and must stay.
             return Ok(());
         }
         let path = layout::segment_file_path(&self.dir, offset, SegmentFile::Snapshot);

@@ -160,9 +160,8 @@ impl Log {
         let config = self.config();
         self.is_modified = true;
         let old = Arc::clone(self.active_segment());
-
-        // The active segment already starts at this offset, so it is empty.
         if old.base_offset == base_offset {
+            // The active segment already starts at this offset, so it is empty.
             return Ok(());
         }
 

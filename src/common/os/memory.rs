@@ -164,7 +164,8 @@ fn of_control_groups(read: ReadFile<'_>) -> Option<u64> {
         .min()
 }
 
-/// The memory limit for one line of `/proc/self/cgroup`, which has the form `ID:CONTROLLERS:/GROUP`.
+/// The memory limit for one line of `/proc/self/cgroup`, which has the form
+/// `ID:CONTROLLERS:/GROUP`.
 fn of_hierarchy(line: &str, read: ReadFile<'_>) -> Option<u64> {
     let (controllers, group) = line.split_once(':')?.1.split_once(":/")?;
     let (root, file) = match controllers {

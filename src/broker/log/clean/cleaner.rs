@@ -137,7 +137,8 @@ impl LogReader {
     }
 }
 
-/// Describes a closed segment for `cleanable_range`. Reads only the timestamps that the options need.
+/// Describes a closed segment for `cleanable_range`. Reads only the timestamps that the options
+/// need.
 fn describe_segment(
     segment: &Segment,
     next_offset: i64,
@@ -712,9 +713,9 @@ fn is_record_retained(
     key: Option<&[u8]>,
     is_needed: bool,
 ) -> bool {
-    // The map does not cover this offset, so the record stays for a later compaction. That includes
-    // a tombstone, which must not go before the older values of its key.
     if offset > map.latest_offset() {
+        // The map does not cover this offset, so the record stays for a later compaction. That
+        // includes a tombstone, which must not go before the older values of its key.
         return true;
     }
     let Some(key) = key else {

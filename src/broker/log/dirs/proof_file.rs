@@ -56,9 +56,10 @@ impl ProofFile {
         let earlier = self.read().unwrap_or_default();
         let mut proof = earlier.clone();
         if !proof.topics.is_empty() {
-            // An entry from the middle is dropped, so that both the oldest and the newest processes
-            // stay. A missing entry only means that nothing is proved for that process.
             if proof.processes.len() >= PROCESSES_MAX {
+                // An entry from the middle is dropped, so that both the oldest and the newest
+                // processes stay. A missing entry only means that nothing is proved for that
+                // process.
                 proof.processes.remove(PROCESSES_MAX / 2);
             }
             proof.processes.push(process);

@@ -40,10 +40,9 @@ impl Log {
         let end = log.log_end_offset();
         let here = self.log_end_offset();
         let operation = watch.begin();
-
-        // The next record of the copy is no longer on the disk, or the original was truncated below
-        // the end of the copy.
         if here < log.local_start().0 || here > end {
+            // The next record of the copy is no longer on the disk, or the original was truncated
+            // below the end of the copy.
             self.restart_copy(log, now_ms)?;
             return Ok(0);
         }

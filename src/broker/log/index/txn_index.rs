@@ -91,10 +91,9 @@ impl TxnIndex {
             if aborted.last_offset >= from && aborted.first_offset < upper {
                 found.push(aborted);
             }
-
-            // When this marker was written, no transaction that starts below `upper` was still
-            // open. So no later marker can abort one.
             if aborted.last_stable_offset >= upper {
+                // When this marker was written, no transaction that starts below `upper` was still
+                // open. So no later marker can abort one.
                 return Ok(true);
             }
         }

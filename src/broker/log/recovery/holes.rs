@@ -70,11 +70,11 @@ impl HoleDetector {
         if gap.is_empty() {
             return Ok(false);
         }
-
-        // Only empty segments follow the gap. Compaction always keeps the last batch of a log, so a
-        // power loss has taken it. If the empty segments stayed, the log end offset would cover the
-        // lost batches, and replicas that still have them would never be found to differ.
         if gap.start >= self.durable && !has_any_batch(later)? {
+            // Only empty segments follow the gap. Compaction always keeps the last batch of a log,
+            // so a power loss has taken it. If the empty segments stayed, the log end offset would
+            // cover the lost batches, and replicas that still have them would never be found to
+            // differ.
             return Ok(true);
         }
         if gap.end <= self.intact_until {

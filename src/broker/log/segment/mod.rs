@@ -219,10 +219,9 @@ impl Segment {
             .offset_index
             .append(batch.last_offset, at)
             .and_then(|()| self.time_index.append(newest_after));
-
-        // The batch is about to be cut off, so neither the offset index nor the largest timestamp
-        // may refer to it.
         if added.is_err() {
+            // The batch is about to be cut off, so neither the offset index nor the largest
+            // timestamp may refer to it.
             self.offset_index.truncate(entries);
             *self.max_timestamp.lock() = Some(newest_before);
         }

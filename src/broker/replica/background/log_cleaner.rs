@@ -59,10 +59,9 @@ impl Partition {
         if !self.may_be_cleaned() || !is_compacted || self.is_uncleanable.load(Ordering::Acquire) {
             return (None, next_ms);
         }
-
-        // A backup needs the segments as they are, so the partition is checked again in the next
-        // round.
         if self.is_pinned() {
+            // A backup needs the segments as they are, so the partition is checked again in the
+            // next round.
             return (None, Some(clock::wall_ms()));
         }
 

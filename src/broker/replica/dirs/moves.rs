@@ -217,10 +217,9 @@ impl ReplicaManager {
         let topic_partition = &partition.name;
         let now_ms = clock::wall_ms();
         let mut log = partition.log.lock();
-
-        // The log has no files, so only its directory changes. Each directory has its own fetchers,
-        // which is why the metadata is applied to the partition again.
         if log.is_creation_pending() {
+            // The log has no files, so only its directory changes. Each directory has its own
+            // fetchers, which is why the metadata is applied to the partition again.
             self.dirs()
                 .move_unwritten_log(topic_partition, &mut log, dir, now_ms)?;
             partition.set_dir(dir.clone());

@@ -251,11 +251,10 @@ impl Partition {
                 if fault.is_transient() {
                     self.background
                         .request_flush_at(clock::now() + RETRY_DELAY, &self.name);
-
-                    // No records wait for this flush to become visible. On a full disk,
-                    // `write_failed` would take the replica out of the ISR at each retry, although
-                    // it delays nobody.
                     if self.visible_end_offset() == self.reader().log_end_offset() {
+                        // No records wait for this flush to become visible. On a full disk,
+                        // `write_failed` would take the replica out of the ISR at each retry,
+                        // although it delays nobody.
                         self.report_fault(&fault);
                         return Err(PartitionFault::write(fault));
                     }

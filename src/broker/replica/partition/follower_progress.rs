@@ -65,11 +65,10 @@ impl FollowerProgress {
     pub(super) fn update_registration(&mut self, brokers: &Brokers) {
         let broker = brokers.registration(self.id);
         let epoch = broker.map_or(UNKNOWN, |it| it.epoch);
-
-        // The registration has changed. The position stays only if the new process has already
-        // fetched, which can happen before its registration reaches this node.
         if epoch != self.registered_epoch && epoch != self.broker_epoch {
-            // A restarted broker may have lost records that it had fetched.
+            // The broker has restarted, and may have lost records that it had fetched. If its new
+            // process has already fetched, which can happen before the registration reaches this
+            // node, the position is that of the new process and stays.
             self.forget_position();
         }
         self.registered_epoch = epoch;

@@ -260,10 +260,10 @@ impl Leadership {
             // metadata has. Applying the older one would undo that change.
             return self.apply_brokers(brokers, end);
         }
-
-        // This node stops leading. Responses that still wait need to know what it had committed,
-        // because as a follower its high watermark can cover other records at the same offsets.
         if let Some(leading) = self.leading().filter(|_| new.leader != self.local_node) {
+            // This node stops leading. Responses that still wait need to know what it had
+            // committed, because as a follower its high watermark can cover other records at the
+            // same offsets.
             self.former_lead = Some(FormerLead {
                 epochs: leading.first_epoch..=self.state.leader_epoch,
                 high_watermark: self.high_watermark,

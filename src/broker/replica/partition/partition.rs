@@ -239,10 +239,9 @@ impl Partition {
 
     pub(crate) fn set_assigned_dir(&self, dir: Option<DirectoryId>, has_leader: bool) {
         let before = std::mem::replace(&mut *self.assigned_dir.lock(), dir);
-
-        // This replica has withdrawn and is back, but the partition has no leader. The controller
-        // elects it only at a further report (see `Withdrawal::needs_election`).
         if before == Some(LOST) && dir != before && !has_leader {
+            // This replica has withdrawn and is back, but the partition has no leader. The
+            // controller elects it only at a further report (see `Withdrawal::needs_election`).
             self.withdrawal.lock().needs_election = true;
             self.background.dir_assignments.insert(self.key());
         }

@@ -118,10 +118,9 @@ impl Budget {
             return Grant::Bytes(usize::MAX);
         }
         self.last_demand = Some(now);
-
-        // The debt is repaid, so a new round begins. Its bytes are divided by the number of peers
-        // in the last round, as an estimate of how many will ask.
         if self.balance >= 0.0 && !self.served.is_empty() {
+            // The debt is repaid, so a new round begins. Its bytes are divided by the number of
+            // peers in the last round, as an estimate of how many will ask.
             self.peers = std::mem::take(&mut self.served).len();
         }
         if self.served.contains(&peer) {

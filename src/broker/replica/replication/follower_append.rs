@@ -162,10 +162,9 @@ impl Partition {
         if has_producers {
             self.schedule_producer_expiry();
         }
-
-        // Some batches were appended before the failure. The next fetch will acknowledge them, so
-        // they need the flush that a successful append would have required.
         if appended.is_err() && self.reader().log_end_offset() != position.log_end_offset {
+            // Some batches were appended before the failure. The next fetch will acknowledge them,
+            // so they need the flush that a successful append would have required.
             self.require_flush_of_hidden_records();
             // The batches before the failure may have closed a segment.
             self.flush_in_background();

@@ -73,10 +73,9 @@ impl ReplicaManager {
             results.push((Arc::clone(dir), partition.truncate_log(copy, truncation)));
         }
         let truncated = partition.truncate_log(&mut log, truncation);
-
-        // The files may now differ from the state in memory, so the partition goes offline before
-        // the lock of the log is released.
         if truncated.is_err() {
+            // The files may now differ from the state in memory, so the partition goes offline
+            // before the lock of the log is released.
             partition.mark_offline();
         }
         results.push((partition.dir(), truncated));

@@ -80,10 +80,10 @@ impl SharePartition {
         let (Some(first), Some(last)) = (batches.first(), batches.last()) else {
             return Vec::new();
         };
-
-        // The batches were read for another state, such as one from before a reload. The offsets
-        // between the window and `offset` were not read, and must not be archived as missing.
         if offset > self.window.end() {
+            // The batches were read for another state, such as one from before a reload. The
+            // offsets between the window and `offset` were not read, and must not be archived as
+            // missing.
             return Vec::new();
         }
         self.archive_missing(offset..first.offsets.start, batches);
