@@ -5,7 +5,8 @@ use clap::{Arg, ArgAction, Command, ValueHint};
 use clap_complete::Shell;
 
 use super::tools::TOOLS;
-use super::{server_stop, storage};
+use barnabas_node_tools::server_stop;
+use barnabas_storage_tools::storage;
 use barnabas_tool_support::options::Syntax;
 use barnabas_tool_support::subcommands::{Argument, Parser};
 use barnabas_tool_support::tool::Entry;

@@ -1,41 +1,12 @@
-//! The command line: commands and their options.
+//! Parses the command line, and calls the command. The commands themselves are in the crates of
+//! `src/commands`.
 //!
 //! - `catalog`: all commands with their options, for completion and suggestions
 //! - `tools`: the list of Kafka's tools
-//! - `start`: the flags for the most common options of a node
-//! - `settings`: the options of a node at its start
-//! - `logging`: the format and the levels of the log
-//! - `logger_aliases`: the former paths of modules in its filter
-//! - `signals`: the signals that stop a node
-//! - `setup`: writes the configuration of a container
-//! - `kubernetes`: the logic of the Helm chart
-//! - `dev`: runs a cluster for tests
-//! - `health`: asks a node whether it is live, ready or can be stopped
-//! - `check`: whether this release can take over a node or a cluster of Apache Kafka
 //! - `scripts`: the scripts of Kafka, and the commands that take their place
-//! - `server_stop`: sends a signal to the nodes of this machine
-//! - `storage`: formats and describes log directories
-//! - `quorum`: compares copies of the metadata, and rebuilds a quorum
-//! - `backup`: verifies the backup, and restores from it
-//! - `tiered`: compares the list of remote segments with their store
 
-mod backup;
 mod catalog;
-mod check;
-mod dev;
-mod health;
-mod kubernetes;
-mod logger_aliases;
-mod logging;
-mod quorum;
 mod scripts;
-mod server_stop;
-mod settings;
-mod setup;
-mod signals;
-mod start;
-mod storage;
-mod tiered;
 mod tools;
 
 use std::ffi::OsString;
@@ -44,17 +15,15 @@ use std::process::ExitCode;
 
 use clap::{CommandFactory, Parser, Subcommand};
 
-use self::logging::Stream;
 use self::scripts::Script;
-use self::signals::StopSignals;
-use self::start::NodeArgs;
-use barnabas_config::BrokerConfig;
+use barnabas_admin_tools::{apply, balance, capacity, top};
 use barnabas_config::markdown::options_as_markdown;
 use barnabas_http::metrics_as_markdown;
-use barnabas_os::limits;
-use barnabas_server::node::Node;
+use barnabas_node_tools::{health, kubernetes, setup, start};
+use barnabas_storage_tools::{backup, quorum, tiered};
 use barnabas_tool_support::defaults::Invocation;
 use barnabas_tool_support::outcome;
+use barnabas_tool_support::output::print_failure;
 
 /// The text of `--version` after the name of the program.
 const VERSION: &str = concat!(
@@ -78,12 +47,12 @@ struct Cli {
 #[derive(Debug, Subcommand)]
 enum Command {
     /// Start a node, formatting its data directory if it is empty.
-    Start(NodeArgs),
+    Start(start::NodeArgs),
     /// Run a cluster for tests in one process, with temporary data and an HTTP API that controls it.
     ///
     /// When the cluster is ready, standard output gets the lines BOOTSTRAP_SERVERS=... and
     /// CONTROL_URL=.... The log goes to standard error. Options apply to all nodes, as for `start`.
-    Dev(Box<dev::DevArgs>),
+    Dev(Box<barnabas_dev::DevArgs>),
     /// Write the configuration of a container from mounted files and KAFKA_* variables.
     Setup(setup::SetupArgs),
     /// Commands that the Helm chart runs in its pods.
@@ -99,7 +68,7 @@ enum Command {
     /// The command changes nothing. It lists what would block the takeover or stop working after
     /// it, and how to fix each problem. A mistake in a node's options blocks it too, even if the node
     /// would start. The exit code is 0 for yes, 1 for no, and 2 if the check is incomplete.
-    Check(check::CheckArgs),
+    Check(barnabas_check::CheckArgs),
     /// Compare copies of the metadata, and rebuild a quorum that has lost its majority or was divided.
     #[command(subcommand)]
     Quorum(quorum::QuorumCommand),
@@ -115,17 +84,17 @@ enum Command {
     /// cluster, run it on one controller, while all nodes are stopped and have empty data directories.
     Restore(Box<backup::RestoreArgs>),
     /// Show the busiest partitions and topics, the lag of groups, and what is out of sync.
-    Top(barnabas_admin_tools::top::TopArgs),
+    Top(top::TopArgs),
     /// Compute traffic and storage from a load, or from what a running cluster receives.
-    Capacity(Box<barnabas_admin_tools::capacity::CapacityArgs>),
+    Capacity(Box<capacity::CapacityArgs>),
     /// Balance replicas, leaders and disk usage, drain brokers, or change the replication factor.
     ///
     /// The command prints a plan. Without --execute it changes nothing.
-    Balance(Box<barnabas_admin_tools::balance::BalanceArgs>),
+    Balance(Box<balance::BalanceArgs>),
     /// Create or update topics, groups, users, ACLs, quotas and schemas from a YAML file.
     ///
     /// The command prints each change, and never deletes anything.
-    Apply(barnabas_admin_tools::apply::ApplyArgs),
+    Apply(apply::ApplyArgs),
     /// Print the reference of all options as Markdown.
     Options,
     /// Print the list of all metrics as Markdown.
@@ -157,74 +126,37 @@ pub(crate) fn run() -> ExitCode {
             Command::Balance(_)
                 | Command::Apply(_)
                 | Command::Capacity(_)
+                | Command::Quorum(_)
                 | Command::Tiered(_)
                 | Command::Backup(_)
                 | Command::Restore(_)
         )
     ) {
-        logging::initialize_for_tools();
+        barnabas_logging::initialize_for_tools();
     }
-    let start = match cli.command {
-        Some(Command::Dev(args)) => return run_dev(*args),
-        Some(Command::Setup(args)) => return set_up(&args),
-        Some(Command::Kubernetes(command)) => return kubernetes::run(&command),
-        Some(Command::Health(args)) => return check_health(&args),
-        Some(Command::Check(args)) => return check::run(args),
-        Some(Command::Quorum(command)) => return repair_quorum(command),
-        Some(Command::Tiered(command)) => return tiered::run(command),
-        Some(Command::Backup(command)) => return backup::run(&command),
-        Some(Command::Restore(args)) => return backup::restore(&args),
-        Some(Command::Top(args)) => return barnabas_admin_tools::top::run(&args),
-        Some(Command::Capacity(args)) => return barnabas_admin_tools::capacity::run(&args),
-        Some(Command::Balance(args)) => return barnabas_admin_tools::balance::run(&args),
-        Some(Command::Apply(args)) => return barnabas_admin_tools::apply::run(&args),
-        Some(Command::Options) => return print_page(&options_as_markdown()),
-        Some(Command::Metrics) => return print_page(&metrics_as_markdown()),
-        Some(Command::Scripts) => return print_page(&scripts::list()),
+    match cli.command {
+        Some(Command::Dev(args)) => barnabas_dev::run(*args),
+        Some(Command::Setup(args)) => setup::run(&args),
+        Some(Command::Kubernetes(command)) => kubernetes::run(&command),
+        Some(Command::Health(args)) => health::run(&args),
+        Some(Command::Check(args)) => barnabas_check::run(args),
+        Some(Command::Quorum(command)) => quorum::run(command),
+        Some(Command::Tiered(command)) => tiered::run(command),
+        Some(Command::Backup(command)) => backup::run(&command),
+        Some(Command::Restore(args)) => backup::restore(&args),
+        Some(Command::Top(args)) => top::run(&args),
+        Some(Command::Capacity(args)) => capacity::run(&args),
+        Some(Command::Balance(args)) => balance::run(&args),
+        Some(Command::Apply(args)) => apply::run(&args),
+        Some(Command::Options) => print_page(&options_as_markdown()),
+        Some(Command::Metrics) => print_page(&metrics_as_markdown()),
+        Some(Command::Scripts) => print_page(&scripts::list()),
         Some(Command::Completion { shell }) => {
-            return print_page(&catalog::completion(shell, Cli::command()));
+            print_page(&catalog::completion(shell, Cli::command()))
         }
-        Some(Command::Tool(words)) => return run_tool(&words),
-        Some(Command::Start(start)) => start,
-        None => NodeArgs::default(),
-    };
-    let _log = logging::initialize(Stream::Stdout);
-    let config = match start.shortcuts.load_config(&start.options) {
-        Ok(config) => config,
-        Err(why) => return fail(&why),
-    };
-    start
-        .shortcuts
-        .warn_of_kafka_defaults(&start.options, &config);
-    limits::raise_open_file_limit();
-    let runtime = tokio::runtime::Builder::new_multi_thread()
-        .enable_all()
-        .build();
-    match runtime {
-        Ok(runtime) => {
-            let code = runtime.block_on(run_node(config));
-            runtime.shutdown_background();
-            code
-        }
-        Err(why) => fail(&format!("the async runtime cannot start: {why}")),
-    }
-}
-
-fn run_dev(args: dev::DevArgs) -> ExitCode {
-    let _log = logging::initialize(Stream::Stderr);
-    limits::raise_open_file_limit();
-    let runtime = tokio::runtime::Builder::new_current_thread()
-        .enable_all()
-        .build();
-    let ended = runtime.map(|runtime| {
-        let ended = runtime.block_on(Box::pin(dev::run(args)));
-        runtime.shutdown_background();
-        ended
-    });
-    match ended {
-        Ok(Ok(())) => ExitCode::SUCCESS,
-        Ok(Err(why)) => fail(&why),
-        Err(why) => fail(&format!("the async runtime cannot start: {why}")),
+        Some(Command::Tool(words)) => run_tool(&words),
+        Some(Command::Start(args)) => start::run(&args),
+        None => start::run(&start::NodeArgs::default()),
     }
 }
 
@@ -282,78 +214,10 @@ fn without_java_options(words: impl Iterator<Item = OsString>) -> Vec<OsString> 
 /// How the options of a Java virtual machine begin.
 const JAVA_OPTIONS: [&[u8]; 5] = [b"-D", b"-X", b"-javaagent:", b"-agentlib:", b"-verbose:"];
 
-fn set_up(args: &setup::SetupArgs) -> ExitCode {
-    match setup::write_configuration(args) {
-        Ok(()) => ExitCode::SUCCESS,
-        Err(why) => print_failure(&format!("error while preparing configs: {why}")),
-    }
-}
-
-fn repair_quorum(command: quorum::QuorumCommand) -> ExitCode {
-    logging::initialize_for_tools();
-    match quorum::run(command) {
-        Ok(()) => ExitCode::SUCCESS,
-        Err(why) => print_failure(&why),
-    }
-}
-
-fn check_health(args: &health::HealthArgs) -> ExitCode {
-    let runtime = tokio::runtime::Builder::new_current_thread()
-        .enable_all()
-        .build();
-    let runtime = match runtime {
-        Ok(runtime) => runtime,
-        Err(why) => return print_failure(&format!("the async runtime cannot start: {why}")),
-    };
-    let checked = runtime.block_on(health::check(args));
-    // A name lookup that has timed out must not delay the exit.
-    runtime.shutdown_background();
-    match checked {
-        Ok(answer) if answer.is_yes && answer.lines.is_empty() => ExitCode::SUCCESS,
-        Ok(answer) => {
-            print_failure(answer.to_string().trim_end());
-            ExitCode::from(u8::from(!answer.is_yes))
-        }
-        Err(why) => print_failure(&why),
-    }
-}
-
-/// Prints why a command failed to standard error.
-fn print_failure(why: &str) -> ExitCode {
-    // Writing fails if the reader has closed the pipe.
-    let _ = writeln!(std::io::stderr(), "{why}");
-    ExitCode::FAILURE
-}
-
 fn print_page(page: &str) -> ExitCode {
     // Writing fails if the reader has closed the pipe, such as `head`.
     match std::io::stdout().write_all(page.as_bytes()) {
         Ok(()) => ExitCode::SUCCESS,
         Err(_) => ExitCode::FAILURE,
     }
-}
-
-fn fail(why: &str) -> ExitCode {
-    logging::log_fatal(format_args!("Exiting Kafka due to fatal exception: {why}"));
-    ExitCode::FAILURE
-}
-
-async fn run_node(config: BrokerConfig) -> ExitCode {
-    let mut signals = match StopSignals::install() {
-        Ok(signals) => signals,
-        Err(why) => return fail(&format!("cannot install signal handlers: {why}")),
-    };
-    let node = tokio::select! {
-        started = Node::start(config) => match started {
-            Ok(node) => node,
-            Err(fault) => return fail(&fault.to_string()),
-        },
-        () = signals.received() => return ExitCode::SUCCESS,
-    };
-    let code = tokio::select! {
-        () = signals.received() => ExitCode::SUCCESS,
-        () = node.wait_for_failure() => ExitCode::FAILURE,
-    };
-    node.stop().await;
-    code
 }

@@ -3,11 +3,11 @@
 
 use std::process::ExitCode;
 
-use super::{logging, server_stop, storage};
+use super::tools::TOOLS;
+use barnabas_node_tools::server_stop;
+use barnabas_storage_tools::storage;
 use barnabas_tool_support::defaults::Invocation;
 use barnabas_tool_support::outcome;
-
-use super::tools::TOOLS;
 
 /// The files in `bin` of Kafka 4.1, without `.sh`.
 const SCRIPTS: [&str; 43] = [
@@ -91,7 +91,7 @@ impl Script {
         invocation: Invocation,
     ) -> Result<ExitCode, String> {
         outcome::set_invocation(invocation);
-        logging::initialize_for_tools();
+        barnabas_logging::initialize_for_tools();
         match self.tool() {
             Some(tool) => Ok(tool.run(arguments, invocation)),
             None if self.is_storage() => Ok(storage::run(arguments)),

@@ -213,7 +213,7 @@ fn every_alias_and_every_logger_of_kafka_leads_to_a_logger_or_a_layer() {
         .flat_map(|text| quoted_after(text, ": &str = \"barnabas::"));
     let loggers: Vec<_> = loggers.collect();
     for (file, start) in [
-        ("cli/logger_aliases.rs", "\", \""),
+        ("logging/aliases.rs", "\", \""),
         ("api/admin/loggers.rs", "\"barnabas::"),
     ] {
         let names: Vec<_> = quoted_after(&FILES[file], start).collect();

@@ -49,7 +49,7 @@ const PRODUCER_IDS_PER_RESET: i64 = 1 << 31;
 
 /// Why a change of the cluster has failed.
 #[derive(Debug, Error)]
-pub enum Fault {
+pub(crate) enum Fault {
     #[error(transparent)]
     Data(#[from] data_dir::Fault),
     #[error("node {node} cannot start: {cause}")]
@@ -79,7 +79,7 @@ pub(super) enum StopMode {
 }
 
 /// The cluster, and all that the control API changes.
-pub struct Cluster {
+pub(crate) struct Cluster {
     pub(super) ports: Ports,
     pub(super) advertised: Arc<AdvertisedAddresses>,
     pub(super) requests: Arc<RequestControls>,
@@ -98,7 +98,7 @@ pub struct Cluster {
 
 impl Cluster {
     /// Opens the data, but starts no node. [`Self::close`] must follow.
-    pub fn open(
+    pub(crate) fn open(
         ports: Ports,
         location: DataLocation,
         mut configs: BTreeMap<NodeId, BrokerConfig>,
@@ -172,7 +172,7 @@ impl Cluster {
     }
 
     /// The value of `bootstrap.servers` for clients.
-    pub fn bootstrap_servers(&self) -> String {
+    pub(crate) fn bootstrap_servers(&self) -> String {
         Vec::from_iter(self.addresses().into_values()).join(",")
     }
 
@@ -230,7 +230,7 @@ impl Cluster {
     }
 
     /// Starts all nodes, and returns when each broker serves clients and has seen the others.
-    pub async fn start(&self) -> Result<(), Fault> {
+    pub(crate) async fn start(&self) -> Result<(), Fault> {
         // A broker that finds the port of the controller closed would wait before its next attempt.
         let mut ids = self.configs.keys().copied();
         try_join_all(ids.next().map(|controller| self.launch(controller))).await?;
@@ -323,7 +323,7 @@ impl Cluster {
     }
 
     /// Ends all nodes, and removes temporary data.
-    pub async fn close(&self) {
+    pub(crate) async fn close(&self) {
         self.changes.stop_and_wait().await;
         if !self.data.is_temporary() {
             self.brokers().iter().for_each(|node| node.thaw());

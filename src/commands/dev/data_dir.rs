@@ -40,7 +40,7 @@ const DELETIONS_MAX: u32 = 2;
 
 /// Why the data cannot be opened or reset.
 #[derive(Debug, Error)]
-pub enum Fault {
+pub(crate) enum Fault {
     #[error(
         "{} was not written by `barnabas dev` alone, so it is neither opened nor reset; choose an \
          empty directory",
@@ -63,7 +63,7 @@ pub enum Fault {
 
 /// Where the data is, before anything is written.
 #[derive(Clone)]
-pub struct DataLocation {
+pub(crate) struct DataLocation {
     root: PathBuf,
     is_temporary: bool,
 }
@@ -93,7 +93,7 @@ struct Stored {
 
 impl DataLocation {
     /// The given directory, or else a new name in the directory for temporary files.
-    pub fn new(given: Option<&Path>) -> Result<Self, String> {
+    pub(crate) fn new(given: Option<&Path>) -> Result<Self, String> {
         let temporary = || {
             let name = format!("{TEMPORARY_PREFIX}{}", random::random_uuid());
             std::env::temp_dir().join(name)

@@ -1,6 +1,7 @@
 //! `barnabas dev`: a cluster in one process, with an HTTP API through which tests control it. No other
 //! command reaches this layer.
 //!
+//! - `command`: the flags of the command, its start and its end.
 //! - `ports`: the ports of the nodes, which stay reserved while a node is down.
 //! - `options`: the options of each node.
 //! - `data_dir`: the directories of the nodes, and the proof that no normal node has used them.
@@ -22,6 +23,7 @@
 
 mod clear;
 mod cluster;
+mod command;
 mod control;
 mod data_dir;
 mod expiry;
@@ -39,9 +41,4 @@ mod settle;
 mod share_progress;
 mod store;
 
-pub use self::cluster::Cluster;
-pub use self::control::{ControlServer, parse_host};
-pub use self::data_dir::DataLocation;
-pub use self::options::{NodeOptions, check_metrics_ports};
-pub use self::ports::Ports;
-pub use self::registry::RegistryRelay;
+pub use self::command::{DevArgs, run};

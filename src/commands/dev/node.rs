@@ -48,7 +48,7 @@ impl NodeState {
 /// A node was stopped or frozen before it had done some work.
 #[derive(Debug, Error)]
 #[error("node {0} is not running")]
-pub struct NotRunning(pub(super) NodeId);
+pub(crate) struct NotRunning(pub(super) NodeId);
 
 /// One start of a node. The next start is another value.
 pub(super) struct DevNode {

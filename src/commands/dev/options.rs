@@ -65,14 +65,14 @@ const FIXED_OPTIONS: [(&[&str], &str); 6] = [
 ];
 
 /// Derives the options of the nodes from their ports and directories.
-pub struct NodeOptions<'a> {
-    pub ports: &'a Ports,
-    pub location: &'a DataLocation,
+pub(crate) struct NodeOptions<'a> {
+    pub(crate) ports: &'a Ports,
+    pub(crate) location: &'a DataLocation,
 }
 
 impl NodeOptions<'_> {
     /// Turns the settings of the user into those of the first broker.
-    pub fn complete(&self, settings: &mut Vec<Setting>) -> Result<(), String> {
+    pub(crate) fn complete(&self, settings: &mut Vec<Setting>) -> Result<(), String> {
         settings.retain(|it| !is_empty_variable(it));
         refuse_fixed_options(settings)?;
         let setting = |(name, value): (&str, String)| Setting {
@@ -119,7 +119,10 @@ impl NodeOptions<'_> {
     }
 
     /// The configuration of each node, from that of the first broker.
-    pub fn configs(&self, first: &BrokerConfig) -> Result<BTreeMap<NodeId, BrokerConfig>, String> {
+    pub(crate) fn configs(
+        &self,
+        first: &BrokerConfig,
+    ) -> Result<BTreeMap<NodeId, BrokerConfig>, String> {
         let mut configs = BTreeMap::from([(FIRST_BROKER, first.clone())]);
         for id in self
             .ports
@@ -271,7 +274,7 @@ fn refuse_fixed_options(settings: &[Setting]) -> Result<(), String> {
 }
 
 /// Refuses metrics on the port of the control API. Both usually have the port 9404.
-pub fn check_metrics_ports(
+pub(crate) fn check_metrics_ports(
     configs: &BTreeMap<NodeId, BrokerConfig>,
     control: &HttpAddress,
 ) -> Result<(), String> {

@@ -8,7 +8,7 @@ use barnabas_base::NodeId;
 use barnabas_os::net::{self, ReservedPort};
 
 /// The ports of all listeners. Those between the nodes are free ports on the loopback interface.
-pub struct Ports {
+pub(crate) struct Ports {
     /// The host of the listeners for clients, as the user has written it.
     pub(super) host: String,
     pub(super) brokers: BTreeMap<NodeId, BrokerPorts>,
@@ -23,7 +23,7 @@ pub(super) struct BrokerPorts {
 
 impl Ports {
     /// Reserves consecutive ports for clients from `first` on, or free ones if that is 0.
-    pub async fn reserve(
+    pub(crate) async fn reserve(
         nodes: u16,
         host: &str,
         first: u16,

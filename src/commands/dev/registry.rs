@@ -18,15 +18,15 @@ const RETRY_DELAY: Duration = Duration::from_millis(10);
 /// How long a connection waits for a broker, as during a reset.
 const BROKER_WAIT: Duration = Duration::from_secs(5);
 
-pub struct RegistryRelay(BoundSocket);
+pub(crate) struct RegistryRelay(BoundSocket);
 
 impl RegistryRelay {
-    pub async fn bind(address: &HttpAddress) -> io::Result<Self> {
+    pub(crate) async fn bind(address: &HttpAddress) -> io::Result<Self> {
         HttpServer::bind(address).await.map(Self)
     }
 
     /// Opens the port until the process ends. Returns the URL for clients.
-    pub fn serve(self, cluster: &Arc<Cluster>) -> io::Result<String> {
+    pub(crate) fn serve(self, cluster: &Arc<Cluster>) -> io::Result<String> {
         let bound = self.0.local_addr()?;
         let host = if bound.ip().is_unspecified() {
             "localhost".to_owned()

@@ -29,7 +29,7 @@ const MOVED: &str = "its directory was moved or unmounted; put it back, or delet
 
 /// Why the next cluster could not use a store.
 #[derive(Debug, thiserror::Error)]
-pub enum StoreFault {
+pub(crate) enum StoreFault {
     #[error("{SHARED}")]
     Shared,
     #[error("the remote store cannot be emptied: {0}")]

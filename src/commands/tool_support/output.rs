@@ -56,6 +56,13 @@ impl Stream {
     }
 }
 
+/// Prints why a command failed to standard error.
+pub fn print_failure(why: &str) -> ExitCode {
+    // Writing fails if the reader has closed the pipe.
+    let _ = writeln!(io::stderr(), "{why}");
+    ExitCode::FAILURE
+}
+
 /// Whether a terminal would execute a character, or reorder or break a line at it.
 pub fn controls_terminal(c: char) -> bool {
     c.is_control() || matches!(c, '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}')

@@ -7,6 +7,7 @@
 //! - `authentication`: the SASL settings of listeners and of connections to other nodes.
 //! - `credentials`: the users and delegation tokens of the metadata, for logins.
 //! - `fault`: why a start fails.
+//! - `signals`: the signals that stop a node.
 //! - `broker`: starts and stops the broker.
 //! - `broker_services`: creates its coordinators and the other services of its handlers.
 //! - `declared`: applies the declared resources while the broker starts.
@@ -70,9 +71,11 @@ mod running_listeners;
 mod security_hints;
 mod settings;
 mod shared_addresses;
+mod signals;
 mod tiered;
 mod unsupported;
 mod unusable_options;
 
 pub use self::authentication::load_login;
+pub use self::signals::StopSignals;
 pub use self::tiered::tiered_topics;

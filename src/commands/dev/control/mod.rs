@@ -26,5 +26,5 @@ mod server;
 mod sessions;
 mod wait;
 
-pub use self::server::ControlServer;
-pub use barnabas_http::parse_host;
+pub(crate) use self::server::ControlServer;
+pub(crate) use barnabas_http::parse_host;

@@ -44,7 +44,7 @@ fn routes() -> Vec<Route> {
 }
 
 /// The port of the control API. It is closed until the cluster is ready.
-pub struct ControlServer {
+pub(crate) struct ControlServer {
     socket: BoundSocket,
     address: SocketAddr,
     own_names: Vec<String>,
@@ -52,7 +52,7 @@ pub struct ControlServer {
 
 impl ControlServer {
     /// Takes the port. Requests may have one of `own_names` as their host.
-    pub async fn bind(given: &HttpAddress, mut own_names: Vec<String>) -> io::Result<Self> {
+    pub(crate) async fn bind(given: &HttpAddress, mut own_names: Vec<String>) -> io::Result<Self> {
         let socket = HttpServer::bind(given).await?;
         own_names.push(given.host.clone());
         Ok(Self {
@@ -63,12 +63,12 @@ impl ControlServer {
     }
 
     /// Whether other machines may reach the port.
-    pub fn is_public(&self) -> bool {
+    pub(crate) fn is_public(&self) -> bool {
         !self.address.ip().is_loopback()
     }
 
     /// The URL to which the paths of the routes are appended.
-    pub fn url(&self) -> String {
+    pub(crate) fn url(&self) -> String {
         format!("{}{PREFIX}", self.origin())
     }
 
@@ -98,7 +98,7 @@ impl ControlServer {
         Ok((port.routes_with(controls), guard))
     }
 
-    pub fn serve(self, cluster: Arc<Cluster>) -> io::Result<HttpServer> {
+    pub(crate) fn serve(self, cluster: Arc<Cluster>) -> io::Result<HttpServer> {
         let mut router = router(PREFIX);
         let (console, guard) = self.console(&cluster)?;
         // The port opens when the cluster is ready. It stays so while a test stops nodes.

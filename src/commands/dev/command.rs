@@ -1,0 +1,207 @@
+//! `barnabas dev`: runs a cluster for tests until a signal arrives, or its parent ends.
+//!
+//! Standard output gets only the addresses, once the cluster is ready. The log goes to standard error.
+
+use std::io::{self, Write};
+use std::path::PathBuf;
+use std::process::ExitCode;
+use std::sync::Arc;
+
+use clap::Args;
+use tokio::sync::oneshot;
+
+use crate::cluster::Cluster;
+use crate::control::{ControlServer, parse_host};
+use crate::data_dir::DataLocation;
+use crate::options::{NodeOptions, check_metrics_ports};
+use crate::ports::Ports;
+use crate::registry::RegistryRelay;
+use barnabas_admin::declared::resources::Topic;
+use barnabas_admin::declared::variable::parse_short_entry;
+use barnabas_base::logging::warn;
+use barnabas_config::listeners::HttpAddress;
+use barnabas_logging::{Stream, fail};
+use barnabas_os::disk::Disk;
+use barnabas_os::limits;
+use barnabas_os::tasks::spawn_thread;
+use barnabas_server::StopSignals;
+use barnabas_settings::StartArgs;
+
+const LOGGER: &str = "barnabas::cli::dev";
+
+/// Each node has threads and files of its own.
+const NODES_MAX: i64 = 32;
+/// The usual port of metrics is that of the control API here.
+const METRICS_HELP: &str = "Serve the metrics and health checks of the first broker, for example at \
+                            localhost:9405; the others follow";
+
+#[derive(Debug, Args)]
+// The image puts its defaults before the arguments of the user.
+#[command(args_override_self = true)]
+#[command(mut_arg("metrics", |it| it.help(METRICS_HELP)))]
+pub struct DevArgs {
+    /// The number of brokers, which get the ids 1, 2 and so on.
+    #[arg(long, value_name = "N", default_value_t = 1)]
+    #[arg(value_parser = clap::value_parser!(u16).range(1..=NODES_MAX))]
+    nodes: u16,
+    /// The port of the first broker; the others follow. With 0, each gets a free port.
+    #[arg(long, value_name = "FIRST", default_value_t = 9092)]
+    port: u16,
+    /// The address on which the brokers listen; 0.0.0.0 for all interfaces.
+    #[arg(long, default_value = "127.0.0.1", value_parser = parse_host)]
+    host: String,
+    /// The host name that the brokers advertise to clients.
+    #[arg(long, value_name = "HOST", value_parser = parse_host)]
+    advertised_host: Option<String>,
+    /// The address of the console, and of the control API, which has no login. Port 0 is a free port,
+    /// and :9404 stands for all interfaces.
+    #[arg(long, value_name = "HOST:PORT", default_value = "127.0.0.1:9404")]
+    http: HttpAddress,
+    /// Serve a schema registry at this address, such as localhost:8081. Port 0 is a free port.
+    #[arg(long, value_name = "HOST:PORT")]
+    registry: Option<HttpAddress>,
+    /// A name by which the console and the control API are reached; can be repeated.
+    #[arg(long, value_name = "NAME", value_parser = parse_host)]
+    allow_host: Vec<String>,
+    /// A YAML file with the topics, groups, users, ACLs, quotas and schemas to create at startup
+    /// and after each reset.
+    #[arg(long, value_name = "FILE")]
+    resources: Option<String>,
+    /// A topic to create at startup and after each reset; can be repeated.
+    #[arg(long = "topic", value_name = "NAME[:PARTITIONS]", value_parser = parse_short_entry)]
+    topics: Vec<Arc<Topic>>,
+    /// Keep the data in this directory. Otherwise it is temporary, and removed at the exit.
+    #[arg(long, value_name = "DIRECTORY")]
+    data_dir: Option<PathBuf>,
+    /// Write the addresses to this file. It is empty whenever the cluster is not ready.
+    #[arg(long, value_name = "FILE")]
+    address_file: Vec<PathBuf>,
+    /// Exit when standard input closes. Connect a pipe to it so that a killed test leaves no
+    /// cluster running.
+    #[arg(long)]
+    exit_with_stdin: bool,
+    #[command(flatten)]
+    options: StartArgs,
+}
+
+/// Runs the cluster until it is stopped, and returns the exit code.
+pub fn run(args: DevArgs) -> ExitCode {
+    let _log = barnabas_logging::initialize(Stream::Stderr);
+    limits::raise_open_file_limit();
+    let runtime = tokio::runtime::Builder::new_current_thread()
+        .enable_all()
+        .build();
+    let ended = runtime.map(|runtime| {
+        let ended = runtime.block_on(Box::pin(run_cluster(args)));
+        runtime.shutdown_background();
+        ended
+    });
+    match ended {
+        Ok(Ok(())) => ExitCode::SUCCESS,
+        Ok(Err(why)) => fail(&why),
+        Err(why) => fail(&format!("the async runtime cannot start: {why}")),
+    }
+}
+
+async fn run_cluster(mut args: DevArgs) -> Result<(), String> {
+    let signals = StopSignals::install();
+    let mut signals = signals.map_err(|why| format!("cannot install signal handlers: {why}"))?;
+    let names = args.allow_host.iter().chain(&args.advertised_host);
+    let control = ControlServer::bind(&args.http, names.cloned().collect()).await;
+    let control =
+        control.map_err(|why| format!("the control API cannot listen on {}: {why}", args.http))?;
+    let mut registry = None;
+    if let Some(address) = &args.registry {
+        let bound = RegistryRelay::bind(address).await;
+        registry = Some(
+            bound
+                .map_err(|why| format!("the schema registry cannot listen on {address}: {why}"))?,
+        );
+    }
+    let cluster = open_cluster(&mut args).await?;
+    let result = tokio::select! {
+        biased;
+        () = signals.received() => Ok(()),
+        ended = end_of_stdin(), if args.exit_with_stdin => ended,
+        failed = serve(&args, control, registry, &cluster) => failed,
+    };
+    let emptied = write_address_file(&args, "");
+    cluster.close().await;
+    result.and(emptied)
+}
+
+async fn end_of_stdin() -> Result<(), String> {
+    let (sender, ended) = oneshot::channel();
+    // After a signal, the runtime would wait for this read if it were a blocking job.
+    let read = move || drop(sender.send(io::copy(&mut io::stdin(), &mut io::sink())));
+    spawn_thread("stdin", read).map_err(|why| format!("cannot read standard input: {why}"))?;
+    // A terminal or a socket can also end with an error.
+    let _ = ended.await;
+    Ok(())
+}
+
+/// The file is written in place, since it may be a device or a mount.
+fn write_address_file(args: &DevArgs, addresses: &str) -> Result<(), String> {
+    args.address_file.iter().try_for_each(|file| {
+        let written = Disk.overwrite_without_sync(file, addresses.as_bytes());
+        written.map_err(|why| format!("{}: {why}", file.display()))
+    })
+}
+
+async fn open_cluster(args: &mut DevArgs) -> Result<Arc<Cluster>, String> {
+    if let Some(file) = args.resources.take() {
+        let option = ("declared.resources.file".to_owned(), file);
+        args.options.overrides.push(option);
+    }
+    let ports = Ports::reserve(args.nodes, &args.host, args.port, args.registry.is_some()).await?;
+    let location = DataLocation::new(args.data_dir.as_deref())?;
+    let options = NodeOptions {
+        ports: &ports,
+        location: &location,
+    };
+    let first =
+        barnabas_settings::load_completed_config(&args.options, |all| options.complete(all))?;
+    let configs = options.configs(&first)?;
+    check_metrics_ports(&configs, &args.http)?;
+    let opened = Cluster::open(
+        ports,
+        location,
+        configs,
+        args.advertised_host.take(),
+        args.topics.clone(),
+    );
+    opened.map_err(|fault| fault.to_string())
+}
+
+/// Returns only after a failure.
+async fn serve(
+    args: &DevArgs,
+    control: ControlServer,
+    registry: Option<RegistryRelay>,
+    cluster: &Arc<Cluster>,
+) -> Result<(), String> {
+    write_address_file(args, "")?;
+    cluster.start().await.map_err(|fault| fault.to_string())?;
+    if control.is_public() {
+        warn!(
+            "the control API listens on {} without a login: every client of that port can delete \
+             all data",
+            args.http
+        );
+    }
+    let servers = cluster.bootstrap_servers();
+    let url = control.url();
+    let server = control.serve(cluster.clone());
+    let _server = server.map_err(|why| format!("the control API cannot listen: {why}"))?;
+    let mut addresses = format!("BOOTSTRAP_SERVERS={servers}\nCONTROL_URL={url}\n");
+    if let Some(registry) = registry {
+        let url = registry
+            .serve(cluster)
+            .map_err(|why| format!("the schema registry cannot listen: {why}"))?;
+        addresses += &format!("SCHEMA_REGISTRY_URL={url}\n");
+    }
+    write_address_file(args, &addresses)?;
+    // Writing fails if the reader has closed the pipe.
+    let _ = io::stdout().write_all(addresses.as_bytes());
+    std::future::pending().await
+}

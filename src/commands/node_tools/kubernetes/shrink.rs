@@ -1,0 +1,81 @@
+//! The hook before an upgrade or a rollback of the chart.
+
+use std::io::ErrorKind;
+use std::path::{Path, PathBuf};
+
+use clap::Args;
+
+use crate::health::http::ask;
+use barnabas_config::listeners::HttpAddress;
+use barnabas_http::{FROM_ID, HAS_REPLICAS, Question};
+use barnabas_os::disk::Disk;
+use barnabas_os::net;
+
+#[derive(Debug, Args)]
+pub struct ShrinkArgs {
+    /// The number of pods that remain.
+    #[arg(long, value_name = "COUNT")]
+    pods: u16,
+    /// The host name of each pod, with {id} in place of its number.
+    #[arg(long, value_name = "PATTERN")]
+    host: String,
+    /// The port of http.address.
+    #[arg(long)]
+    port: u16,
+    /// A file with the present number of pods, which is missing before the first installation.
+    #[arg(long, value_name = "FILE", default_value = "/mnt/installed/pods")]
+    installed: PathBuf,
+}
+
+pub(super) async fn check(
+    ShrinkArgs {
+        pods,
+        host,
+        port,
+        installed,
+    }: &ShrinkArgs,
+) -> Result<(), String> {
+    let host = |id: u16| host.replace("{id}", &id.to_string());
+    let query = format!("{FROM_ID}{pods}");
+    let mut reasons = Vec::new();
+    for id in 0..*pods {
+        let address = HttpAddress {
+            host: host(id),
+            port: *port,
+        };
+        let answer = ask(&address, Question::CanShrink, Some(&query)).await;
+        if answer.is_yes {
+            return Ok(());
+        }
+        if let Some(why) = answer
+            .lines
+            .iter()
+            .find_map(|it| it.strip_prefix(HAS_REPLICAS))
+        {
+            return Err(format!("{why} in any pod, and try again"));
+        }
+        reasons.extend(answer.lines);
+    }
+    // The hook also runs before the rollback of a broken cluster, and in Argo CD before the first start.
+    // The name reveals a pod that was added by hand. That it does not resolve proves nothing by itself.
+    if installed_pods(installed)? <= *pods && net::resolve(&host(*pods), *port).await.is_err() {
+        return Ok(());
+    }
+    Err(format!(
+        "broker {pods} would be removed, and no node can confirm that it is empty. Repair the cluster first, or keep the broker. \
+         If all volumes were deleted, delete the chart's ConfigMap too.\n{}",
+        reasons.join("\n")
+    ))
+}
+
+fn installed_pods(file: &Path) -> Result<u16, String> {
+    let name = file.display();
+    match Disk.read(file) {
+        Ok(bytes) => String::from_utf8_lossy(&bytes)
+            .trim()
+            .parse()
+            .map_err(|_| format!("{name} has no number")),
+        Err(why) if why.kind() == ErrorKind::NotFound => Ok(0),
+        Err(why) => Err(format!("{name}: {why}")),
+    }
+}

@@ -1,0 +1,121 @@
+//! `barnabas restore` and `barnabas backup`.
+//!
+//! - `source`: opens the backup, and chooses and checks a cut
+//! - `cluster`: restores the whole cluster
+//! - `former_cluster`: checks that the cluster of the backup has stopped
+//! - `topic`: restores one topic into a running cluster
+//! - `text`: times, sizes and progress
+
+mod cluster;
+mod former_cluster;
+mod source;
+mod text;
+mod topic;
+
+use std::process::ExitCode;
+
+use clap::{Args, Subcommand};
+
+use self::source::Source;
+use self::text::{parse_time, print};
+use super::tiered::BrokerArgs;
+use barnabas_backup::restoring::Selection;
+use barnabas_tool_support::output::print_error;
+use barnabas_tool_support::tool::run_to_end;
+
+/// A failover leaves incomplete cuts for less than this time.
+const STALL_MS: i64 = 60_000;
+
+/// The backup, and the cut in it.
+#[derive(Debug, Args)]
+pub struct SourceArgs {
+    #[command(flatten)]
+    node: BrokerArgs,
+    /// Take the last cut up to this time, such as 2027-01-02T10:30:00Z; in UTC unless it has a zone.
+    #[arg(long, value_name = "TIME", value_parser = parse_time)]
+    at: Option<i64>,
+    /// Accept a cut in which some partitions are older than the others, or lack remote segments.
+    /// Transactions may be torn then.
+    #[arg(long)]
+    allow_incomplete: bool,
+}
+
+#[derive(Debug, Args)]
+pub struct RestoreArgs {
+    #[command(flatten)]
+    source: SourceArgs,
+    /// The ids of all brokers of the new cluster. The default is the voters if this node is a broker too,
+    /// and else the former brokers.
+    #[arg(long, value_name = "ID,...", value_delimiter = ',', conflicts_with = "topic", value_parser = clap::value_parser!(i32).range(0..))]
+    brokers: Vec<i32>,
+    /// Create a cluster that can never write to the store, beside the original.
+    #[arg(long, conflicts_with = "topic")]
+    rehearse: bool,
+    /// Restore only this topic into the running cluster, from the last cut that has it.
+    #[arg(long, value_name = "TOPIC")]
+    topic: Option<String>,
+    /// Give the topic another name.
+    #[arg(long = "as", value_name = "NAME", requires = "topic")]
+    name: Option<String>,
+    /// The brokers for --topic. The default is that of all tools, or else the node of --config.
+    #[arg(long, value_name = "HOST:PORT", requires = "topic")]
+    bootstrap_server: Option<String>,
+    /// A file with properties of the client for --topic, for TLS and SASL.
+    #[arg(long, value_name = "FILE", requires = "topic")]
+    command_config: Option<String>,
+    /// Carry out the plan.
+    #[arg(long)]
+    execute: bool,
+}
+
+#[derive(Debug, Subcommand)]
+pub enum BackupCommand {
+    /// Download and check all that a restore would need.
+    ///
+    /// The command only reads, and needs no running cluster. The exit code is 1 if anything is missing or damaged.
+    Verify(SourceArgs),
+}
+
+pub fn restore(args: &RestoreArgs) -> ExitCode {
+    barnabas_os::limits::raise_open_file_limit();
+    run_to_end(async {
+        exit_code(match &args.topic {
+            Some(topic) => Box::pin(topic::restore(args, topic)).await,
+            None => Box::pin(cluster::restore(args)).await,
+        })
+    })
+}
+
+pub fn run(BackupCommand::Verify(args): &BackupCommand) -> ExitCode {
+    run_to_end(async { exit_code(Box::pin(verify(args)).await) })
+}
+
+async fn verify(args: &SourceArgs) -> Result<(), String> {
+    let mut source = Source::open(args, None).await?;
+    let cut = source.choose().await?;
+    print(&source.describe(&cut));
+    if let Err(fault) = source.read_all(&Selection::new(&cut, None)).await {
+        return Err(source.explain(fault, cut.name()).await);
+    }
+    print(&format!(
+        "The cut of {} is intact: none of its objects is missing or damaged.",
+        text::time(cut.time_ms)
+    ));
+    let newest = source
+        .catalog
+        .choices(args.at, true)
+        .first()
+        .map_or(0, |it| it.time_ms);
+    if newest - cut.time_ms > STALL_MS {
+        return Err("the backup has stalled, since all later cuts are incomplete; the log of a broker names the cause".to_owned());
+    }
+    Ok(())
+}
+
+fn exit_code(result: Result<(), String>) -> ExitCode {
+    ExitCode::from(u8::from(
+        result
+            .map_err(|why| print_error(format_args!("error: {why}")))
+            .is_err(),
+    ))
+}

@@ -1,0 +1,358 @@
+//! Restores one topic into a running cluster: creates it closed to producers, sends the saved batches to
+//! its leaders, and gives it its own options last.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use tokio::sync::mpsc;
+
+use super::RestoreArgs;
+use super::source::Source;
+use super::text::{offsets, print, progress};
+use crate::tiered::client_options;
+use barnabas_admin::configs::{ConfigChange, Keys, Resource, own_values};
+use barnabas_admin::topics::{NewTopic, OverQuota};
+use barnabas_admin::{Admin, Mode, Outcome};
+use barnabas_backup::Fault;
+use barnabas_backup::catalog::CutName;
+use barnabas_backup::restoring::topic::Append;
+use barnabas_backup::restoring::{Batches, Selection};
+use barnabas_base::TopicId;
+use barnabas_client::{ClientError, Cluster, Retries, Target};
+use barnabas_metadata::own_topics::is_internal_for_tools;
+use barnabas_metadata::restores::options_while_restored;
+use barnabas_protocol::error::ErrorCode;
+use barnabas_protocol::records::any_batch::AnyBatches;
+use barnabas_protocol::records::checksum::crc32c;
+
+/// How long a partition may lack a leader or its followers.
+const PATIENCE: Duration = Duration::from_secs(60);
+
+pub(super) async fn restore(args: &RestoreArgs, topic: &str) -> Result<(), String> {
+    let name = args.name.as_deref().unwrap_or(topic);
+    if is_internal_for_tools(name) {
+        return Err(format!(
+            "{name} belongs to the brokers: restore it under another name with --as"
+        ));
+    }
+    let mut source = Source::open(&args.source, Some(topic)).await?;
+    let mut target = NewLogs::connect(args, &source, name).await?;
+    let is_begun = target.id.is_some();
+    if is_begun {
+        source.catalog.cuts = vec![target.begun_from(&source.choices(), topic).await?];
+    }
+    let cut = source.choose().await?;
+    let selection = Selection::new(&cut, Some(topic));
+    print(&format!(
+        "{}\n{}",
+        source.describe(&cut),
+        offsets(&selection.logs)
+    ));
+    let (new, saved_options) = target.plan(&selection)?;
+    let verb = if is_begun {
+        "was restored in part, and will be completed"
+    } else {
+        "will be created"
+    };
+    print(&format!(
+        "The topic {name} {verb} with these offsets and its former options. Groups get no offsets for it."
+    ));
+    if args.source.at.is_none()
+        && target
+            .has_original(topic, selection.logs[0].partition.id)
+            .await
+    {
+        print(&format!(
+            "This is a copy of the present topic {topic}. For a deleted one of that name, add --at with a time before its deletion."
+        ));
+    }
+    if !is_begun {
+        target.create(new, args.execute).await?;
+    }
+    if !args.execute {
+        print(&source.conclude(&cut).await?);
+        return Ok(());
+    }
+    let failure = match target.load(&source, &selection).await {
+        Ok(()) => target.open(&saved_options).await.err(),
+        Err(Failure::Cluster(why)) => Some(why),
+        Err(Failure::Backup(fault)) => Some(source.explain(fault, cut.name()).await),
+    };
+    if let Some(why) = failure {
+        return Err(format!(
+            "{why}\nThe topic {name} is unfinished, and takes no records. Repeat the command, or delete the topic."
+        ));
+    }
+    print(&format!("The topic {name} is restored."));
+    Ok(())
+}
+
+enum Failure {
+    Backup(Fault),
+    Cluster(String),
+}
+
+type Options = BTreeMap<String, String>;
+
+/// The new topic in the cluster.
+struct NewLogs<'a> {
+    name: &'a str,
+    admin: Admin,
+    cluster: Cluster,
+    id: Option<TopicId>,
+    leaders: BTreeMap<i32, i32>,
+}
+
+impl<'a> NewLogs<'a> {
+    async fn connect(
+        args: &RestoreArgs,
+        source: &Source<'_>,
+        name: &'a str,
+    ) -> Result<Self, String> {
+        let options = client_options(
+            args.bootstrap_server.as_deref(),
+            args.command_config.as_deref(),
+            &source.config,
+        )?;
+        let failed = |why: ClientError| {
+            format!(
+                "the cluster at {} cannot be read: {}",
+                options.bootstrap_servers,
+                why.with_advice()
+            )
+        };
+        let admin = Admin::new(Cluster::connect(options.clone()).await.map_err(failed)?);
+        let cluster = Cluster::connect(options.clone()).await.map_err(failed)?;
+        let mut this = Self {
+            name,
+            admin,
+            cluster,
+            id: None,
+            leaders: BTreeMap::new(),
+        };
+        this.find_leaders().await.map_err(failed)?;
+        Ok(this)
+    }
+
+    async fn find_leaders(&mut self) -> Result<(), ClientError> {
+        self.cluster.refresh().await?;
+        if let Some(topic) = self
+            .admin
+            .metadata(Some(&[self.name]))
+            .await?
+            .topics
+            .pop()
+            .filter(|it| it.error.is_none())
+        {
+            self.id.get_or_insert_with(|| topic.id.into());
+            self.leaders = topic
+                .partitions
+                .iter()
+                .filter_map(|it| Some((it.index, it.leader?)))
+                .collect();
+        }
+        Ok(())
+    }
+
+    async fn has_original(&mut self, topic: &str, id: TopicId) -> bool {
+        let found = self.admin.metadata(Some(&[topic])).await;
+        found.is_ok_and(|it| it.topics.iter().any(|it| TopicId::from(it.id) == id))
+    }
+
+    /// The topic as it is created, and its saved options.
+    fn plan(&self, selection: &Selection<'_>) -> Result<(NewTopic, Options), String> {
+        let image = selection.cut.image().map_err(|why| why.to_string())?;
+        let saved = &selection.logs[0].partition;
+        let own = image.configs.options_of(&Resource::topic(&saved.name));
+        let mut own = own.map(|it| Options::clone(it)).unwrap_or_default();
+        own.retain(|name, _| !name.ends_with(".replication.throttled.replicas"));
+        let mut options = own.clone();
+        // These must not exceed the retention of the whole log, or differ from it without uploads.
+        options.retain(|name, value| !is_deferred(name, value));
+        options.extend(
+            closing_options(selection.cut.name(), &saved.name).map(|it| (it.0.to_owned(), it.1)),
+        );
+        let replicas = image
+            .partition(&saved.name, 0)
+            .map_or(1, |it| it.replicas.len());
+        let new = NewTopic {
+            name: self.name.to_owned(),
+            partitions: selection.logs.len().try_into().ok(),
+            replicas: replicas.min(self.admin.nodes().len()).try_into().ok(),
+            assignment: Vec::new(),
+            options: options.into_iter().collect(),
+        };
+        if replicas > self.admin.nodes().len() {
+            print(&format!(
+                "The topic had {replicas} replicas, and gets only {}: so many brokers run.",
+                self.admin.nodes().len()
+            ));
+        }
+        Ok((new, own))
+    }
+
+    /// The cut with which an earlier command has begun this restore. Fails if the name is taken otherwise.
+    async fn begun_from(&mut self, cuts: &[CutName], topic: &str) -> Result<CutName, String> {
+        let resource = [Resource::topic(self.name)];
+        let entries = self.admin.describe_configs(&resource, Keys::All).await;
+        let present = own_values(
+            &resource[0],
+            only(entries, "the options of the topic cannot be read")?,
+        );
+        let fits = |cut: &CutName| {
+            closing_options(*cut, topic)
+                .iter()
+                .all(|it| present.get(it.0) == Some(&it.1))
+        };
+        cuts.iter().copied().find(fits).ok_or_else(|| format!(
+                "the topic {} exists: delete it, or choose another name with --as. If it was created again after a \
+                 deletion, also name a time before that with --at",
+                self.name
+            ))
+    }
+
+    async fn create(&mut self, new: NewTopic, is_executed: bool) -> Result<(), String> {
+        // A user who may not append must not leave a closed topic behind.
+        let probe = self
+            .cluster
+            .call(Target::Any, &Append::default().to_request())
+            .await;
+        if probe.map_err(|why| why.to_string())?.error_code
+            == ErrorCode::ClusterAuthorizationFailed.code()
+        {
+            return Err("a restore needs ClusterAction on the cluster: log in as a super user with --command-config".to_owned());
+        }
+        let mode = if is_executed {
+            Mode::Execute
+        } else {
+            Mode::Validate
+        };
+        only(
+            self.admin
+                .create_topics(&[new], mode, OverQuota::Delay)
+                .await,
+            "the topic cannot be created",
+        )
+    }
+
+    async fn load(
+        &mut self,
+        source: &Source<'_>,
+        selection: &Selection<'_>,
+    ) -> Result<(), Failure> {
+        let (sender, mut receiver) = mpsc::channel::<Batches>(1);
+        let mut ends = vec![0; selection.logs.len()];
+        let read = async {
+            selection
+                .read_segments(
+                    &source.archive,
+                    sender.clone(),
+                    &progress("Of the remote segments, loaded"),
+                )
+                .await?;
+            selection
+                .read(&source.archive, sender, &progress("Loaded"))
+                .await
+        };
+        let write = async {
+            while let Some(all) = receiver.recv().await {
+                for (at, batches) in all {
+                    let Some(last) = AnyBatches::new(&batches).flatten().last() else {
+                        continue;
+                    };
+                    let after = std::mem::replace(&mut ends[at], last.last_offset() + 1);
+                    self.append(Append {
+                        partition: selection.logs[at].partition.partition,
+                        after,
+                        batches,
+                        ..Append::default()
+                    })
+                    .await?;
+                }
+            }
+            Ok(())
+        };
+        tokio::try_join!(async { read.await.map_err(Failure::Backup) }, write)?;
+        for (log, after) in selection.logs.iter().zip(ends) {
+            let partition = log.partition.partition;
+            let log_start = log.log_start;
+            let end = log.copy.end;
+            self.append(Append {
+                partition,
+                after,
+                log_start,
+                end,
+                ..Append::default()
+            })
+            .await?;
+        }
+        Ok(())
+    }
+
+    async fn append(&mut self, mut append: Append) -> Result<(), Failure> {
+        let mut retries = Retries::new(PATIENCE);
+        let mut why = "it has no leader".to_owned();
+        loop {
+            if let Some((id, leader)) = self.id.zip(self.leaders.get(&append.partition).copied()) {
+                append.topic = id;
+                match self
+                    .cluster
+                    .call_once(Target::Broker(leader), &append.to_request(), 0)
+                    .await
+                {
+                    Ok(response) if response.error_code == 0 => return Ok(()),
+                    Ok(response) => {
+                        why = String::from_utf8_lossy(&response.content).into_owned();
+                        if ![ErrorCode::NotLeaderOrFollower, ErrorCode::UnknownTopicId]
+                            .map(ErrorCode::code)
+                            .contains(&response.error_code)
+                        {
+                            break;
+                        }
+                    }
+                    Err(error) => why = error.to_string(),
+                }
+            }
+            if !retries.wait().await {
+                break;
+            }
+            // The next attempt meets a failure that lasts.
+            let _ = self.find_leaders().await;
+        }
+        Err(Failure::Cluster(format!(
+            "{}-{} cannot be written: {why}",
+            self.name, append.partition
+        )))
+    }
+
+    /// Gives the topic its saved options.
+    async fn open(&mut self, saved: &Options) -> Result<(), String> {
+        let mut values = BTreeMap::from(options_while_restored(0).map(|it| (it.0, None)));
+        values.extend(
+            saved
+                .iter()
+                .map(|(name, value)| (name.as_str(), Some(value.as_str()))),
+        );
+        let change = ConfigChange::new(Resource::topic(self.name), values);
+        only(
+            self.admin.alter_configs(&[change], Mode::Execute).await,
+            "the options of the topic cannot be set",
+        )
+    }
+}
+
+fn closing_options(cut: CutName, topic: &str) -> [(&'static str, String); 4] {
+    options_while_restored(crc32c(format!("{cut} {topic}").as_bytes()))
+}
+
+fn is_deferred(name: &str, value: &str) -> bool {
+    name == "remote.log.copy.disable" || (name == "local.retention.ms" && value == "-1")
+}
+
+fn only<T>(outcomes: Result<Vec<Outcome<T>>, ClientError>, failure: &str) -> Result<T, String> {
+    let outcome = outcomes
+        .map_err(|why| format!("{failure}: {why}"))?
+        .pop()
+        .ok_or(failure)?;
+    outcome.map_err(|why| format!("{failure}: {}", why.message_or_default()))
+}
