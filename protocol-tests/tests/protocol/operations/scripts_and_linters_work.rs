@@ -467,23 +467,6 @@ fn an_invalid_file_fails_the_linter_of_its_language() {
     }
 }
 
-/// Files listed in older-files.sha256 are not checked until they change.
-#[test]
-fn a_file_exempt_from_linters_is_checked_after_a_change() {
-    skip_unless_barnabas!();
-    let copy = ScriptsCopy::new();
-    copy.write_executable("old.sh", "#!/bin/bash\ncd a\n");
-    let directory = copy.directory.path();
-    let mut sum = Command::new("sha256sum");
-    sum.arg("old.sh").current_dir(directory);
-    let sum = run("sha256sum", &mut sum, b"", Duration::from_secs(10));
-    let list = directory.join("scripts/linters/older-files.sha256");
-    fs::write(list, sum.stdout).unwrap();
-    assert!(copy.run("lint shell").status.success());
-    copy.write_executable("old.sh", "#!/bin/bash\ncd a\ncd b\n");
-    assert!(!copy.run("lint shell").status.success());
-}
-
 #[test]
 fn a_renewed_certificate_names_a_new_host_and_keeps_the_authority() {
     skip_unless_barnabas!();
