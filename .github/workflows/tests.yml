@@ -44,6 +44,20 @@ jobs:
       - name: Run the tests as root on Debian 12
         run: CACHE_DIRECTORY="$RUNNER_TEMP/cache" .ci/in-container bash -c "$TEST_COMMAND"
 
+  docs:
+    name: The documentation of the Rust code
+    runs-on: ubuntu-24.04
+    timeout-minutes: 30
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+      - name: Install Rust
+        run: |
+          rustup toolchain install "$RUST_VERSION" --profile minimal
+          rustup default "$RUST_VERSION"
+      - run: scripts/lint docs
+
   macos:
     name: A first record on macOS
     runs-on: macos-15
