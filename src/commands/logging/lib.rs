@@ -4,6 +4,7 @@
 //! - `summaries`: replaces a flood of lines about partitions or groups with a summary.
 //! - `output`: writes lines and summaries.
 //! - `tool_output`: writes the warnings of a command-line tool.
+//! - `backtrace`: the frames of a panic, with addresses if the binary has no names.
 //! - `aliases`: the former names of loggers, which a filter may still use.
 //! - `collected`: returns warnings in place of writing them.
 //!
@@ -14,6 +15,7 @@
 //! that last. This crate escapes all text and summarizes floods.
 
 mod aliases;
+mod backtrace;
 mod collected;
 mod line;
 mod output;
@@ -91,6 +93,7 @@ pub fn initialize(stream: Stream) -> NodeLog {
         // The filter exists until the process ends, so replacing it does not fail.
         let _ = handle.reload(filter);
     });
+    backtrace::prepare();
     std::panic::set_hook(Box::new(log_panic));
     if !ignored.is_empty() {
         warn_of_variable(format_args!(
@@ -155,7 +158,7 @@ fn log_panic(panic: &PanicHookInfo<'_>) {
     ));
     let backtrace = Backtrace::capture();
     if backtrace.status() == BacktraceStatus::Captured {
-        backtrace.to_string().lines().for_each(log_fatal);
+        backtrace::lines(&backtrace).iter().for_each(log_fatal);
     }
 }
 
