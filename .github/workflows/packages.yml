@@ -41,7 +41,7 @@ jobs:
       - name: Test the static binary, its image and its packages
         if: matrix.architecture == 'amd64'
         run: .ci/in-container env BARNABAS_BIN="${BINARY#"$PWD"/}" scripts/test release shipped
-      - run: scripts/package --binary "$BINARY" --output target/packages --only deb,tarball,wheel,npm,jar
+      - run: scripts/package --binary "$BINARY" --output target/packages --only deb,tarball,wheel,npm,jar,symbols
       - name: Build the image, as a file for `docker load`
         shell: bash
         run: |
