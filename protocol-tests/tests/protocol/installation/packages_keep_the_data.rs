@@ -49,6 +49,30 @@ fn the_tarball_has_the_binary_and_the_files_of_the_service() {
     }
 }
 
+/// The shipped binary has its symbols beside it. Any other is first split in the same way.
+#[test]
+fn the_packaged_symbols_name_the_functions_of_the_stripped_binary() {
+    skip_unless_barnabas!();
+    let directory = tempfile::tempdir().unwrap();
+    let commands = r#"
+        [ -f "$BINARY.debug" ] || BINARY=$("$SCRIPTS/split-symbols" "$BINARY" split)
+        "$SCRIPTS/package" --binary "$BINARY" --output . --only symbols >&2
+        gunzip -c barnabas-*.debug.gz >barnabas.debug
+        readelf --section-headers --wide "$BINARY"
+        entry=$(readelf --file-header "$BINARY" | sed -n 's/^ *Entry point address: *//p')
+        addr2line --functions --exe barnabas.debug "$entry""#;
+    let mut shell = Command::new("sh");
+    shell.args(["-ec", commands]).current_dir(&directory);
+    shell.env("BINARY", binary().canonicalize().unwrap());
+    shell.env("SCRIPTS", source("scripts")).env("LC_ALL", "C");
+    let text = run("symbols", &mut shell, b"", LIMIT)
+        .expect_success()
+        .text();
+    assert!(!text.contains(".symtab"), "{text}");
+    assert!(text.contains(".gnu_debuglink"), "{text}");
+    assert!(text.lines().any(|line| line == "_start"), "{text}");
+}
+
 /// A copy of the Debian root of the test tools, with mounts and a loopback network of its own.
 struct Debian {
     /// The process that keeps the namespaces.
