@@ -12,7 +12,7 @@ use super::tiered;
 use barnabas_base::NodeId;
 use barnabas_config::alter::without_placeholders;
 use barnabas_config::origin::{self, Setting};
-use barnabas_config::{BrokerConfig, OptionValues, properties};
+use barnabas_config::{BrokerConfig, OptionValues, invalid_values, properties};
 use barnabas_log::layout::{META_PROPERTIES, MetaProperties};
 use barnabas_logging::collect_warnings;
 use barnabas_metadata::image::MetadataImage;
@@ -68,6 +68,7 @@ fn check_settings(start: &StartArgs, file: &str, mut settings: Vec<Setting>, rep
         ..NodeOptions::default()
     };
     let are_resolved = resolve_placeholders(&mut options, &mut settings, report);
+    options.ignored_at_start = ignored_at_start(&settings);
     options.check_zookeeper(report);
     let are_valid = options.check_each(report);
     let parse = |values: &OptionValues| {
@@ -90,7 +91,7 @@ fn check_settings(start: &StartArgs, file: &str, mut settings: Vec<Setting>, rep
     for mistake in &rehearsal.unusable_options {
         let remedy = "Correct the options or files that the message names. The check needs the user \
                       and the mounts of the node.";
-        report.add(Severity::Blocker, file, mistake, remedy);
+        report.add_ignored_mistake(file, mistake, remedy);
     }
     for (step, why) in &rehearsal.refusals {
         let remedy = match step {
@@ -136,6 +137,16 @@ fn last_values(settings: &[Setting]) -> OptionValues {
         .iter()
         .map(|it| (it.name.clone(), it.value.clone()));
     properties::last_values(&pairs.collect::<Vec<_>>())
+}
+
+/// The options whose invalid values a start would take out before it parses the others.
+fn ignored_at_start(settings: &[Setting]) -> BTreeSet<String> {
+    let mut kept = settings.to_vec();
+    invalid_values::remove_ignorable(&mut kept);
+    let kept = last_values(&kept);
+    let mut given = last_values(settings);
+    given.retain(|name, value| kept.get(name) != Some(value));
+    given.into_keys().collect()
 }
 
 /// Fills in the values of config providers, and hides those that remain unknown. Returns whether all
@@ -299,7 +310,39 @@ mod tests {
     use super::*;
     use barnabas_base::Uuid;
     use barnabas_metadata::record::{FeatureLevelRecord, Record};
+    use barnabas_os::testkit::TempDir;
     use barnabas_security::acl::Acl;
+
+    /// Checks the file of a new single node with one further line.
+    fn report_for(line: &str) -> Report {
+        let dir = TempDir::new();
+        let file = dir.path().join("server.properties");
+        let data = dir.path().join("data");
+        let text = format!("node.id=1\nlog.dirs={}\n{line}\n", data.display());
+        Disk.overwrite_without_sync(&file, text.as_bytes()).unwrap();
+        let start = StartArgs {
+            config: Some(file),
+            ..StartArgs::default()
+        };
+        let mut report = Report::default();
+        check(&start, &mut report);
+        report
+    }
+
+    #[test]
+    fn the_verdict_denies_a_takeover_only_for_a_mistake_that_ends_the_start() {
+        for (line, verdict) in [
+            ("num.partition=3", "would start, but would ignore"),
+            ("backup.enable=true", "would start, but would ignore"),
+            ("backup.interval.ms=soon", "The options have mistakes, and"),
+            ("log.retention.hour=9000", "cannot take over."),
+            ("num.partitions=many", "cannot take over."),
+        ] {
+            let report = report_for(line);
+            assert_eq!(report.exit_code(), 1, "{line}: {report}");
+            assert!(report.to_string().contains(verdict), "{line}: {report}");
+        }
+    }
 
     #[test]
     fn a_stored_range_in_an_acl_is_reported_below_its_level() {

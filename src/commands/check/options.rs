@@ -41,6 +41,8 @@ pub(super) struct NodeOptions {
     pub(super) places: BTreeMap<String, String>,
     /// Whether these are the options of a start, and not those that a cluster stores or describes.
     pub(super) is_file: bool,
+    /// The options whose invalid values a start would log and ignore.
+    pub(super) ignored_at_start: BTreeSet<String>,
 }
 
 impl NodeOptions {
@@ -111,7 +113,11 @@ impl NodeOptions {
                 self.refuse_class(&name, &value, report);
             } else if key.name == name {
                 // An option with a prefix is parsed only if the node has that listener.
-                report.add(Severity::Blocker, self.place(&name), error, CORRECT);
+                if self.ignored_at_start.contains(&name) {
+                    report.add_ignored_mistake(self.place(&name), error, CORRECT);
+                } else {
+                    report.add(Severity::Blocker, self.place(&name), error, CORRECT);
+                }
                 are_valid = false;
             }
         }
@@ -166,7 +172,7 @@ impl NodeOptions {
                 let described = origin::describe_unknown_option(&name, &[]);
                 let problem = format!("a node has no option {described}");
                 let remedy = "Correct the name, or remove the option.";
-                report.add(Severity::Blocker, self.place(&name), problem, remedy);
+                report.add_ignored_mistake(self.place(&name), problem, remedy);
             }
         }
     }
@@ -232,7 +238,12 @@ impl NodeOptions {
                 Err(error) => error,
             };
             let Some((name, class)) = self.list_with_class_of(&error) else {
-                report.add(Severity::Blocker, &self.node, error.message, CORRECT);
+                // The error may be about a value that a start would have ignored before this step.
+                if self.ignored_at_start.is_empty() {
+                    report.add(Severity::Blocker, &self.node, error.message, CORRECT);
+                } else {
+                    report.add_ignored_mistake(&self.node, error.message, CORRECT);
+                }
                 return None;
             };
             self.refuse_class(&name, &class, report);

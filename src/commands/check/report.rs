@@ -38,6 +38,8 @@ struct Finding {
     severity: Severity,
     problem: String,
     remedy: String,
+    /// Whether this blocker is a mistake in an option that a start would only log, and then ignore.
+    is_ignored_at_start: bool,
 }
 
 #[derive(Debug, Default)]
@@ -69,7 +71,24 @@ impl Report {
             severity,
             problem: problem.to_string(),
             remedy: remedy.to_string(),
+            is_ignored_at_start: false,
         };
+        self.add_finding(finding, place);
+    }
+
+    /// Adds a mistake in an option with which a node starts all the same. It fails the check like any
+    /// blocker, because the option would not have the effect that its author wants.
+    pub(super) fn add_ignored_mistake(&mut self, place: &str, problem: impl Display, remedy: &str) {
+        let finding = Finding {
+            severity: Severity::Blocker,
+            problem: problem.to_string(),
+            remedy: remedy.to_owned(),
+            is_ignored_at_start: true,
+        };
+        self.add_finding(finding, place);
+    }
+
+    fn add_finding(&mut self, finding: Finding, place: &str) {
         let places = self.findings.entry(finding).or_default();
         if places.last().is_none_or(|last| last != place) {
             places.push(place.to_owned());
@@ -125,7 +144,26 @@ impl Report {
         findings.filter(|it| it.severity == severity).count()
     }
 
-    /// 0 if this release can take over, 1 if it cannot, 2 if that is not known.
+    /// The sentence that sums up the findings.
+    fn verdict(&self) -> String {
+        let prevents_takeover =
+            |it: &Finding| it.severity == Severity::Blocker && !it.is_ignored_at_start;
+        let has_mistakes = self.findings.keys().any(|it| it.is_ignored_at_start);
+        let is_complete = self.count(Severity::Unchecked) == 0;
+        if self.findings.keys().any(prevents_takeover) {
+            format!("Barnabas {RELEASE} cannot take over.")
+        } else if has_mistakes && is_complete {
+            format!("Barnabas {RELEASE} would start, but would ignore options that have mistakes.")
+        } else if has_mistakes {
+            "The options have mistakes, and the check is incomplete.".to_owned()
+        } else if is_complete {
+            format!("Barnabas {RELEASE} can take over.")
+        } else {
+            "The check is incomplete.".to_owned()
+        }
+    }
+
+    /// 1 if there is a blocker. Otherwise it is 2 if the check is incomplete, and else 0.
     pub(super) fn exit_code(&self) -> u8 {
         match (
             self.count(Severity::Blocker),
@@ -155,11 +193,7 @@ impl Display for Report {
             writeln!(f, "  Where: {}", printable(&places))?;
             writeln!(f, "  To do: {}", printable(&finding.remedy))?;
         }
-        let verdict = match self.exit_code() {
-            0 => format!("Barnabas {RELEASE} can take over."),
-            1 => format!("Barnabas {RELEASE} cannot take over."),
-            _ => "The check is incomplete.".to_owned(),
-        };
+        let verdict = self.verdict();
         let [blockers, unchecked, warnings] =
             [Severity::Blocker, Severity::Unchecked, Severity::Warning].map(|it| self.count(it));
         writeln!(
@@ -185,6 +219,24 @@ mod tests {
             report.add(severity, "here", "a problem", "a remedy");
             assert_eq!(report.exit_code(), code);
             assert!(report.to_string().contains(verdict), "{report}");
+        }
+    }
+
+    #[test]
+    fn a_mistake_that_a_start_ignores_fails_the_check_but_does_not_deny_the_takeover() {
+        let mut report = Report::default();
+        report.add_ignored_mistake("here", "a misspelling", "correct it");
+        for (severity, verdict) in [
+            (Severity::Warning, "would start, but would ignore"),
+            (
+                Severity::Unchecked,
+                "mistakes, and the check is incomplete.",
+            ),
+            (Severity::Blocker, "cannot take over."),
+        ] {
+            report.add(severity, "here", "a problem", "a remedy");
+            assert_eq!(report.exit_code(), 1);
+            assert!(report.verdict().contains(verdict), "{report}");
         }
     }
 
