@@ -5,7 +5,7 @@ use std::fmt::{self, Write};
 
 use indexmap::IndexMap;
 
-use crate::limits::{Invalid, PARTS_MAX, deeper, invalid};
+use crate::limits::{Invalid, PARTS_MAX, deeper};
 
 pub type Object = IndexMap<String, Json, foldhash::fast::RandomState>;
 
@@ -21,18 +21,42 @@ pub enum Json {
     Object(Box<Object>),
 }
 
+/// Why a text cannot be parsed.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum JsonError {
+    #[error("it is not JSON: {expected} is expected at {position}")]
+    Syntax {
+        expected: &'static str,
+        position: String,
+    },
+    /// The text is nested too deeply or has too many values. It may well be JSON.
+    #[error(transparent)]
+    Limit(#[from] Invalid),
+}
+
+impl From<JsonError> for Invalid {
+    fn from(error: JsonError) -> Self {
+        Self(error.to_string())
+    }
+}
+
 impl Json {
     pub fn parse(text: &str) -> Result<Self, Invalid> {
+        Ok(Self::parse_with_error_kind(text)?)
+    }
+
+    /// Like [`Self::parse`], for callers that treat a syntax error differently from a limit.
+    pub fn parse_with_error_kind(text: &str) -> Result<Self, JsonError> {
         Parser::parse(text, false, PARTS_MAX)
     }
 
     /// A record has more values than the requests that made it, so only its size limits them.
     pub fn parse_stored(text: &str) -> Result<Self, Invalid> {
-        Parser::parse(text, false, usize::MAX)
+        Ok(Parser::parse(text, false, usize::MAX)?)
     }
 
     pub(crate) fn parse_with_comments(text: &str) -> Result<Self, Invalid> {
-        Parser::parse(text, true, PARTS_MAX)
+        Ok(Parser::parse(text, true, PARTS_MAX)?)
     }
 
     /// An object of the members that are not null.
@@ -246,7 +270,7 @@ struct Parser<'a> {
 }
 
 impl<'a> Parser<'a> {
-    fn parse(text: &'a str, allows_comments: bool, values_left: usize) -> Result<Json, Invalid> {
+    fn parse(text: &'a str, allows_comments: bool, values_left: usize) -> Result<Json, JsonError> {
         let mut parser = Self {
             text: text.strip_prefix('\u{feff}').unwrap_or(text),
             at: 0,
@@ -260,9 +284,9 @@ impl<'a> Parser<'a> {
         }
     }
 
-    fn expected<T>(&self, what: &str) -> Result<T, Invalid> {
+    fn expected<T>(&self, expected: &'static str) -> Result<T, JsonError> {
         let position = position(self.text, self.at);
-        invalid(format!("it is not JSON: {what} is expected at {position}"))
+        Err(JsonError::Syntax { expected, position })
     }
 
     fn rest(&self) -> &'a str {
@@ -289,9 +313,9 @@ impl<'a> Parser<'a> {
         is_next
     }
 
-    fn value(&mut self, depth: usize) -> Result<Json, Invalid> {
+    fn value(&mut self, depth: usize) -> Result<Json, JsonError> {
         if self.values_left == 0 {
-            return invalid(format!("it has more than {PARTS_MAX} values"));
+            return Err(Invalid(format!("it has more than {PARTS_MAX} values")).into());
         }
         self.values_left -= 1;
         match self.next_token() {
@@ -302,7 +326,7 @@ impl<'a> Parser<'a> {
         }
     }
 
-    fn object(&mut self, depth: usize) -> Result<Json, Invalid> {
+    fn object(&mut self, depth: usize) -> Result<Json, JsonError> {
         self.at += 1;
         let mut members = Object::default();
         while !self.skip(b'}') {
@@ -321,7 +345,7 @@ impl<'a> Parser<'a> {
         Ok(members.into())
     }
 
-    fn array(&mut self, depth: usize) -> Result<Json, Invalid> {
+    fn array(&mut self, depth: usize) -> Result<Json, JsonError> {
         self.at += 1;
         let mut items = Vec::new();
         while !self.skip(b']') {
@@ -333,7 +357,7 @@ impl<'a> Parser<'a> {
         Ok(Json::Array(items))
     }
 
-    fn literal(&mut self) -> Result<Json, Invalid> {
+    fn literal(&mut self) -> Result<Json, JsonError> {
         let is_part = |it: &u8| it.is_ascii_alphanumeric() || b"+-.".contains(it);
         let word = &self.rest()[..self.rest().bytes().take_while(is_part).count()];
         let value = match word {
@@ -347,7 +371,7 @@ impl<'a> Parser<'a> {
         Ok(value)
     }
 
-    fn string(&mut self) -> Result<String, Invalid> {
+    fn string(&mut self) -> Result<String, JsonError> {
         let bytes = self.text.as_bytes();
         let mut text = String::new();
         self.at += 1;

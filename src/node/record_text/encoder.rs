@@ -5,7 +5,7 @@ use std::fmt;
 use crate::lookup::{Found, Get, subject_path, with_references};
 use crate::scalar::Scalar;
 use barnabas_schemas::framing;
-use barnabas_schemas::json::Json;
+use barnabas_schemas::json::{Json, JsonError};
 use barnabas_schemas::limits::shortened;
 use barnabas_schemas::schema::Schema;
 
@@ -89,15 +89,20 @@ impl Encoder {
                 message,
             } => match schema.encode(text, message.as_deref()) {
                 Ok(data) => Ok(framing::join(*id, &data)),
-                Err(why)
-                    if why.0.starts_with("it is not JSON") && !text.contains(['"', '{', '[']) =>
-                {
-                    Err(format!(
-                        "does not fit the schema {id}: {why}; a string needs double quotes"
-                    ))
-                }
+                Err(why) if is_unquoted_string(text) => Err(format!(
+                    "does not fit the schema {id}: {why}; a string needs double quotes"
+                )),
                 Err(why) => Err(format!("does not fit the schema {id}: {why}")),
             },
         }
     }
+}
+
+/// Whether a text is not JSON, and looks like a string whose quotes were forgotten.
+fn is_unquoted_string(text: &str) -> bool {
+    !text.contains(['"', '{', '['])
+        && matches!(
+            Json::parse_with_error_kind(text),
+            Err(JsonError::Syntax { .. })
+        )
 }

@@ -4,8 +4,7 @@ use memchr::memmem::Finder;
 
 use crate::decoder::Meaning;
 use barnabas_client::consumer::RecordView;
-use barnabas_schemas::json::Json;
-use barnabas_schemas::limits::Invalid;
+use barnabas_schemas::json::{Json, JsonError};
 use barnabas_schemas::protobuf::camel_case;
 
 /// A record must meet all conditions. Each takes time in proportion to the record's size.
@@ -113,7 +112,10 @@ impl Filter {
             return Ok(true);
         };
         let text = text.filter(|it| matches!(it.trim_ascii_start(), [b'{' | b'[', ..]));
-        match text.and_then(|it| str::from_utf8(it).ok()).map(Json::parse) {
+        match text
+            .and_then(|it| str::from_utf8(it).ok())
+            .map(Json::parse_with_error_kind)
+        {
             Some(Ok(json)) => {
                 let path = path.strip_prefix("$.").unwrap_or(path);
                 // The JSON of Protobuf has `orderId` for the field `order_id`.
@@ -121,9 +123,9 @@ impl Filter {
                     .iter()
                     .any(|it| has_path(&json, it, wanted.as_deref())))
             }
-            // Any other error is a limit of the parser.
-            Some(Err(Invalid(why))) if !why.starts_with("it is not JSON") => Err(why),
-            Some(Err(_)) | None => Ok(false),
+            // The record may have the field, so the search must not pass over it silently.
+            Some(Err(JsonError::Limit(why))) => Err(why.to_string()),
+            Some(Err(JsonError::Syntax { .. })) | None => Ok(false),
         }
     }
 }
@@ -243,6 +245,16 @@ mod tests {
                 "{stored}"
             );
         }
+    }
+
+    #[test]
+    fn a_limit_of_the_parser_fails_a_search_for_a_field_but_a_syntax_error_does_not() {
+        let filter = Filter {
+            field: Some(("a".to_owned(), None)),
+            ..Filter::default()
+        };
+        assert_eq!(filter.has_field(Some(b"{a")), Ok(false));
+        assert!(filter.has_field(Some(&[b'['; 10_000])).is_err());
     }
 
     #[test]
