@@ -17,11 +17,11 @@ impl LostRecords {
         self.count += u64::from(batch.records_count.unsigned_abs());
         if !self.causes.contains(&batch.error) {
             self.causes.push(batch.error);
-            let mut error = exception_of(topic, batch).to_string();
-            // Kafka has no error code for this cause.
-            if error.contains("cannot accept message without key") {
-                error = "the topic is compacted, so each record needs a key".to_owned();
-            }
+            let error = if lacks_key_for_compaction(batch) {
+                "the topic is compacted, so each record needs a key".to_owned()
+            } else {
+                exception_of(topic, batch).to_string()
+            };
             outcome::report(format_args!("cannot write a record to {topic}: {error}"));
         }
     }
@@ -33,4 +33,11 @@ impl Drop for LostRecords {
             outcome::report(format_args!("{} records failed in total", self.count));
         }
     }
+}
+
+/// Whether a compacted topic has refused a record without a key. The protocol has no error code of
+/// its own for that, so only the broker's message shows it. Apache Kafka uses the same words.
+fn lacks_key_for_compaction(batch: &FailedBatch) -> bool {
+    let message = batch.message.as_deref().unwrap_or_default();
+    message.contains("cannot accept message without key")
 }

@@ -231,6 +231,11 @@ impl Exception {
     pub fn is(&self, code: ErrorCode) -> bool {
         self.class == Self::from_code(code.code(), None).class
     }
+
+    /// Whether this is an exception of the parser of options, which means a wrong command line.
+    pub fn is_of_option_parser(&self) -> bool {
+        self.class.starts_with("joptsimple.")
+    }
 }
 
 impl fmt::Display for Exception {

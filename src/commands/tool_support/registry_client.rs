@@ -1,6 +1,7 @@
 //! The connection of a tool to a schema registry. Its properties are those of Confluent's clients.
 
 use std::error::Error;
+use std::io;
 use std::pin::Pin;
 use std::time::Duration;
 
@@ -129,16 +130,39 @@ async fn read(url: &Url, mut response: Response) -> Result<(u16, String), String
     ))
 }
 
-/// The URL can contain a password.
+/// Describes a failed request. It names only the origin, because the URL can contain a password.
 fn describe(url: &Url, error: reqwest::Error) -> String {
     let error = error.without_url();
     let causes = std::iter::successors(Some(&error as &dyn Error), |it| (*it).source());
-    let cause = causes.last().map(ToString::to_string).unwrap_or_default();
-    let hint = if cause.contains("corrupt message") {
+    let cause = causes.last().unwrap_or(&error);
+    let hint = if is_not_tls(cause) {
         "; if it has no TLS, use http://"
     } else {
         ""
     };
     let origin = url.origin().ascii_serialization();
     format!("the schema registry at {origin} cannot be reached: {cause}{hint}")
+}
+
+/// Whether the server has answered the TLS handshake with bytes that are not valid TLS.
+fn is_not_tls(error: &(dyn Error + 'static)) -> bool {
+    // `source` skips the error that an `io::Error` wraps, so it has to be taken out here.
+    match error.downcast_ref().and_then(io::Error::get_ref) {
+        Some(wrapped) => is_not_tls(wrapped),
+        None => matches!(error.downcast_ref(), Some(rustls::Error::InvalidMessage(_))),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use rustls::InvalidMessage;
+
+    use super::*;
+
+    #[test]
+    fn an_answer_without_tls_is_recognized_inside_io_errors() {
+        let error = rustls::Error::InvalidMessage(InvalidMessage::InvalidContentType);
+        assert!(is_not_tls(&io::Error::other(io::Error::other(error))));
+        assert!(!is_not_tls(&io::Error::other(rustls::Error::DecryptError)));
+    }
 }

@@ -306,6 +306,7 @@ fn check_tag(tag: Option<&Tag>, line: usize) -> Result<(), Fatal> {
     Err((line, message.into()))
 }
 
+/// Rewords an error of the YAML parser. Its errors have no kinds, so their texts have to decide.
 fn syntax_error(error: &ScanError, text: &str) -> Fatal {
     let line = error.marker().line();
     let mut column = error.marker().col() + 1;

@@ -128,7 +128,7 @@ async fn run(options: Options) -> ExitCode {
     match execute(&options).await {
         Ok(exit_code) => exit_code,
         Err(Failure::Usage(message)) => options.reject(&message),
-        Err(Failure::Failed(error)) if error.class().starts_with("joptsimple.") => {
+        Err(Failure::Failed(error)) if error.is_of_option_parser() => {
             options.reject(error.message())
         }
         Err(Failure::Failed(error)) => {
