@@ -74,20 +74,7 @@ impl<T: Transport> Admin<T> {
         &mut self,
         epochs: &BTreeMap<Partition, i32>,
     ) -> Result<Results<Option<(i32, i64)>>, ClientError> {
-        let request = |partitions: &[Partition]| {
-            let entries = partitions.iter().map(|it| {
-                let entry = OffsetForLeaderPartition::default().with_partition(it.1);
-                (it, entry.with_leader_epoch(epochs[it]))
-            });
-            let topics = by_topic(entries).map(|(name, partitions)| {
-                OffsetForLeaderTopic::default()
-                    .with_topic(name)
-                    .with_partitions(partitions)
-            });
-            OffsetForLeaderEpochRequest::default()
-                .with_replica_id(NO_REPLICA)
-                .with_topics(topics.collect())
-        };
+        let request = |partitions: &[Partition]| epoch_ends_request(partitions, epochs);
         let partitions = Vec::from_iter(epochs.keys().cloned());
         self.call_leaders(&partitions, None, request, epoch_ends)
             .await
@@ -171,20 +158,7 @@ impl<T: Transport> Admin<T> {
         offsets: &BTreeMap<Partition, i64>,
     ) -> Result<Results<i64>, ClientError> {
         let timeout_ms = self.timeout_ms();
-        let request = |partitions: &[Partition]| {
-            let entries = partitions.iter().map(|it| {
-                let entry = DeleteRecordsPartition::default().with_partition_index(it.1);
-                (it, entry.with_offset(offsets[it]))
-            });
-            let topics = by_topic(entries).map(|(name, partitions)| {
-                DeleteRecordsTopic::default()
-                    .with_name(name)
-                    .with_partitions(partitions)
-            });
-            DeleteRecordsRequest::default()
-                .with_topics(topics.collect())
-                .with_timeout_ms(timeout_ms)
-        };
+        let request = |partitions: &[Partition]| deletion_request(partitions, offsets, timeout_ms);
         let partitions = Vec::from_iter(offsets.keys().cloned());
         self.call_leaders(&partitions, None, request, low_watermarks)
             .await
@@ -220,6 +194,24 @@ fn offsets(response: ListOffsetsResponse) -> Results<i64> {
         }
     }
     results
+}
+
+fn epoch_ends_request(
+    partitions: &[Partition],
+    epochs: &BTreeMap<Partition, i32>,
+) -> OffsetForLeaderEpochRequest {
+    let entries = partitions.iter().map(|it| {
+        let entry = OffsetForLeaderPartition::default().with_partition(it.1);
+        (it, entry.with_leader_epoch(epochs[it]))
+    });
+    let topics = by_topic(entries).map(|(name, partitions)| {
+        OffsetForLeaderTopic::default()
+            .with_topic(name)
+            .with_partitions(partitions)
+    });
+    OffsetForLeaderEpochRequest::default()
+        .with_replica_id(NO_REPLICA)
+        .with_topics(topics.collect())
 }
 
 fn epoch_ends(response: OffsetForLeaderEpochResponse) -> Results<Option<(i32, i64)>> {
@@ -260,4 +252,23 @@ fn low_watermarks(response: DeleteRecordsResponse) -> Results<i64> {
         }
     }
     results
+}
+
+fn deletion_request(
+    partitions: &[Partition],
+    offsets: &BTreeMap<Partition, i64>,
+    timeout_ms: i32,
+) -> DeleteRecordsRequest {
+    let entries = partitions.iter().map(|it| {
+        let entry = DeleteRecordsPartition::default().with_partition_index(it.1);
+        (it, entry.with_offset(offsets[it]))
+    });
+    let topics = by_topic(entries).map(|(name, partitions)| {
+        DeleteRecordsTopic::default()
+            .with_name(name)
+            .with_partitions(partitions)
+    });
+    DeleteRecordsRequest::default()
+        .with_topics(topics.collect())
+        .with_timeout_ms(timeout_ms)
 }

@@ -181,24 +181,29 @@ impl Tasks {
 }
 
 fn member(described: &DescribedMember, subtopologies: &BTreeMap<String, Subtopology>) -> Member {
-    let inputs = |assignment: &Assignment| {
-        let mut partitions: BTreeSet<Partition> = BTreeSet::new();
-        for tasks in &assignment.active_tasks {
-            let part = subtopologies.get(&*tasks.subtopology_id);
-            for topic in part.into_iter().flat_map(Subtopology::inputs) {
-                partitions.extend(tasks.partitions.iter().map(|index| (topic.clone(), *index)));
-            }
-        }
-        Vec::from_iter(partitions)
-    };
     Member {
         id: described.member_id.to_string(),
         instance_id: described.instance_id.as_deref().unwrap_or("").to_owned(),
         client_id: described.client_id.to_string(),
         host: described.client_host.to_string(),
-        assignment: inputs(&described.assignment),
-        target_assignment: inputs(&described.target_assignment),
+        assignment: input_partitions(&described.assignment, subtopologies),
+        target_assignment: input_partitions(&described.target_assignment, subtopologies),
         epoch: Some(described.member_epoch),
         is_upgraded: None,
     }
+}
+
+/// The partitions that the active tasks of an assignment read.
+fn input_partitions(
+    assignment: &Assignment,
+    subtopologies: &BTreeMap<String, Subtopology>,
+) -> Vec<Partition> {
+    let mut partitions: BTreeSet<Partition> = BTreeSet::new();
+    for tasks in &assignment.active_tasks {
+        let part = subtopologies.get(&*tasks.subtopology_id);
+        for topic in part.into_iter().flat_map(Subtopology::inputs) {
+            partitions.extend(tasks.partitions.iter().map(|index| (topic.clone(), *index)));
+        }
+    }
+    Vec::from_iter(partitions)
 }

@@ -174,44 +174,49 @@ async fn describe_broker(
 }
 
 async fn broker_json(admin: &mut Admin, id: i32, topics: &BTreeSet<&str>) -> Value {
-    let unknown = |what: &str, error: Exception| {
-        outcome::report(format_args!(
-            "{what} of broker {id} cannot be read: {}",
-            error.message()
-        ));
-        json_output::note_failure();
-        Value::Null
-    };
-    let directory = |dir: &LogDir| {
-        let replicas = logs_of(dir, topics).into_iter().map(|log| {
-            json!({
-                "topic": log.partition.0,
-                "partition": log.partition.1,
-                "size_bytes": log.bytes,
-                "offset_lag": json_output::non_negative(log.offset_lag),
-                "future": log.is_future,
-            })
-        });
-        let replicas = match dir.error {
-            Some(code) => unknown(&dir.path, exception(code)),
-            None => replicas.collect(),
-        };
-        json!({
-            "path": dir.path,
-            "error": dir.error.map(|code| code.name()),
-            "total_bytes": dir.total_bytes,
-            "usable_bytes": dir.usable_bytes,
-            "partitions": replicas,
-        })
-    };
     let log_dirs = match admin.describe_log_dirs(Target::Broker(id), None).await {
         Ok(mut dirs) => {
             dirs.sort_by(|a, b| a.path.cmp(&b.path));
-            dirs.iter().map(directory).collect()
+            dirs.iter()
+                .map(|dir| directory_json(dir, id, topics))
+                .collect()
         }
-        Err(error) => unknown("The log directories", error.into()),
+        Err(error) => report_unknown(id, "The log directories", error.into()),
     };
     json!({ "id": id, "log_dirs": log_dirs })
+}
+
+fn directory_json(dir: &LogDir, broker: i32, topics: &BTreeSet<&str>) -> Value {
+    let replicas = logs_of(dir, topics).into_iter().map(|log| {
+        json!({
+            "topic": log.partition.0,
+            "partition": log.partition.1,
+            "size_bytes": log.bytes,
+            "offset_lag": json_output::non_negative(log.offset_lag),
+            "future": log.is_future,
+        })
+    });
+    let replicas = match dir.error {
+        Some(code) => report_unknown(broker, &dir.path, exception(code)),
+        None => replicas.collect(),
+    };
+    json!({
+        "path": dir.path,
+        "error": dir.error.map(|code| code.name()),
+        "total_bytes": dir.total_bytes,
+        "usable_bytes": dir.usable_bytes,
+        "partitions": replicas,
+    })
+}
+
+/// Reports what cannot be read, and returns the `null` that takes its place in the document.
+fn report_unknown(broker: i32, what: &str, error: Exception) -> Value {
+    outcome::report(format_args!(
+        "{what} of broker {broker} cannot be read: {}",
+        error.message()
+    ));
+    json_output::note_failure();
+    Value::Null
 }
 
 /// The sorted replicas of some topics, or of all if `topics` is empty.

@@ -10,13 +10,16 @@ use super::pending::Pending;
 use super::services::LedPartition;
 use super::share_progress;
 use barnabas_api_common::state::cleared::ClearedEnds;
-use barnabas_base::FastMap;
+use barnabas_base::{FastMap, TopicId};
 use barnabas_coordinator::group::requests::{AlterShareOffsets, GroupSummary, RaiseOffsets};
 use barnabas_metadata::own_topics::is_internal_for_tools;
 use barnabas_os::{clock, tasks};
 
 const SHARE_WAIT: Duration = Duration::from_secs(1);
 const PAUSE: Duration = Duration::from_millis(1);
+
+/// The name of each topic, and the new start offset of each of its partitions.
+type ShareOffsets = BTreeMap<TopicId, (Arc<str>, BTreeMap<i32, i64>)>;
 
 impl Cluster {
     /// All brokers must be running. After a failure, the call can be repeated.
@@ -84,35 +87,45 @@ impl Cluster {
         Ok(groups)
     }
 
+    /// The end of each partition in which the start offset of a share group is below that end.
+    async fn share_offsets_to_raise(
+        &self,
+        summary: &GroupSummary,
+        partitions: &[LedPartition],
+        ends: &ClearedEnds,
+    ) -> Result<ShareOffsets, Pending> {
+        let starts = share_progress::finished(self, &summary.group, partitions).await?;
+        let starts = starts.unwrap_or_default();
+        let mut topics = BTreeMap::new();
+        for it in partitions {
+            let end = ends[&it.key()];
+            if starts.get(&it.name).is_some_and(|start| *start < end) {
+                let (_, offsets) = topics
+                    .entry(it.topic_id)
+                    .or_insert_with(|| (it.name.topic.clone(), BTreeMap::new()));
+                offsets.insert(it.name.partition, end);
+            }
+        }
+        Ok(topics)
+    }
+
     async fn advance_share_group(
         &self,
         summary: &GroupSummary,
         partitions: &[LedPartition],
         ends: &ClearedEnds,
     ) -> Result<(), Pending> {
-        let behind = || async {
-            let starts = share_progress::finished(self, &summary.group, partitions)
-                .await?
-                .unwrap_or_default();
-            let mut topics = BTreeMap::new();
-            for it in partitions {
-                let end = ends[&it.key()];
-                if starts.get(&it.name).is_some_and(|start| *start < end) {
-                    let topic = topics
-                        .entry(it.topic_id)
-                        .or_insert_with(|| (it.name.topic.clone(), BTreeMap::new()));
-                    topic.1.insert(it.name.partition, end);
-                }
-            }
-            Ok::<_, Pending>(topics)
-        };
-        let mut topics = behind().await?;
+        let mut topics = self
+            .share_offsets_to_raise(summary, partitions, ends)
+            .await?;
         if summary.members > 0 {
             // The leaders store the offsets. One that no member fetches from does so at the next fetch.
             let deadline = clock::now() + SHARE_WAIT;
             while !topics.is_empty() && clock::now() < deadline {
                 clock::sleep(PAUSE).await;
-                topics = behind().await?;
+                topics = self
+                    .share_offsets_to_raise(summary, partitions, ends)
+                    .await?;
             }
         } else if !topics.is_empty() {
             let request = AlterShareOffsets {

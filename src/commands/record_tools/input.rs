@@ -45,38 +45,44 @@ impl Lines {
 
 /// Reads on another thread until the input ends or fails, or nobody receives the lines any more.
 pub(super) fn read_lines(is_stopped: watch::Receiver<bool>) -> Result<Lines, Exception> {
-    let failed = |why: io::Error| {
-        Exception::new(
-            "java.io.IOException",
-            format!("standard input cannot be read: {why}"),
-        )
-    };
     let (sender, queue) = mpsc::channel(QUEUED_LINES);
-    let read = move || {
-        let prints_prompt = io::stdin().is_terminal() && io::stdout().is_terminal();
-        let mut input = io::stdin().lock();
-        let mut is_after_cr = false;
-        let mut is_first = true;
-        loop {
-            if prints_prompt {
-                print_text(">");
-            }
-            let Some(line) = next_line(&mut input, &mut is_after_cr).transpose() else {
-                return;
-            };
-            if std::mem::take(&mut is_first)
-                && let Ok(line) = &line
-            {
-                warn_of_byte_order_mark(line);
-            }
-            let has_failed = line.is_err();
-            if sender.blocking_send(line.map_err(failed)).is_err() || has_failed {
-                return;
-            }
-        }
-    };
-    tasks::spawn_thread("standard input", read).map_err(failed)?;
+    tasks::spawn_thread("standard input", move || send_lines(&sender)).map_err(unreadable_input)?;
     Ok(Lines { queue, is_stopped })
+}
+
+fn send_lines(sender: &mpsc::Sender<Line>) {
+    let prints_prompt = io::stdin().is_terminal() && io::stdout().is_terminal();
+    let mut input = io::stdin().lock();
+    let mut is_after_cr = false;
+    let mut is_first = true;
+    loop {
+        if prints_prompt {
+            print_text(">");
+        }
+        let Some(line) = next_line(&mut input, &mut is_after_cr).transpose() else {
+            return;
+        };
+        if std::mem::take(&mut is_first)
+            && let Ok(line) = &line
+        {
+            warn_of_byte_order_mark(line);
+        }
+        let has_failed = line.is_err();
+        if sender
+            .blocking_send(line.map_err(unreadable_input))
+            .is_err()
+            || has_failed
+        {
+            return;
+        }
+    }
+}
+
+fn unreadable_input(why: io::Error) -> Exception {
+    Exception::new(
+        "java.io.IOException",
+        format!("standard input cannot be read: {why}"),
+    )
 }
 
 fn warn_of_byte_order_mark(line: &[u8]) {

@@ -59,27 +59,24 @@ impl LineFormat {
         // Java decodes the line as UTF-8 and encodes the parts again.
         let line = String::from_utf8_lossy(line);
         let mut rest = &*line;
-        let mut take = |enabled: bool, separator: &str, name: &str| {
-            if !enabled {
-                return Ok(None);
+        let mut take = |separator: &str, name: &str| match rest.split_once(separator) {
+            Some((part, behind)) => {
+                rest = behind;
+                Ok(Some(part))
             }
-            match rest.split_once(separator) {
-                Some((part, behind)) => {
-                    rest = behind;
-                    Ok(Some(part))
-                }
-                None if self.ignores_errors => Ok(None),
-                None => Err(kafka_exception(format!(
-                    "No {name} found on line number {number}: '{line}'"
-                ))),
-            }
+            None if self.ignores_errors => Ok(None),
+            None => Err(missing_separator(name, number, &line)),
         };
-        let headers = take(
-            self.parses_headers,
-            &self.headers_delimiter,
-            "headers delimiter",
-        )?;
-        let key = take(self.parses_key, &self.key_separator, "key separator")?;
+        let headers = if self.parses_headers {
+            take(&self.headers_delimiter, "headers delimiter")?
+        } else {
+            None
+        };
+        let key = if self.parses_key {
+            take(&self.key_separator, "key separator")?
+        } else {
+            None
+        };
         let headers = match headers {
             Some(headers) if !self.is_null(headers) => self.parse_headers(headers, number)?,
             _ => Vec::new(),
@@ -92,7 +89,17 @@ impl LineFormat {
     }
 
     fn parse_headers(&self, headers: &str, number: u64) -> Result<Headers, Exception> {
-        let parse = |pair: &str| match pair.split_once(&self.headers_key_separator) {
+        let pairs = headers.split(&self.headers_separator);
+        pairs.map(|pair| self.parse_header(pair, number)).collect()
+    }
+
+    /// Returns the name and the value of one header.
+    fn parse_header(
+        &self,
+        pair: &str,
+        number: u64,
+    ) -> Result<(String, Option<Vec<u8>>), Exception> {
+        match pair.split_once(&self.headers_key_separator) {
             Some((key, _)) if self.is_null(key) => Err(kafka_exception(format!(
                 "Header keys should not be equal to the null marker '{key}' as they can't be null"
             ))),
@@ -101,8 +108,7 @@ impl LineFormat {
             None => Err(kafka_exception(format!(
                 "No header key separator found in pair '{pair}' on line number {number}"
             ))),
-        };
-        headers.split(&self.headers_separator).map(parse).collect()
+        }
     }
 
     fn is_null(&self, text: &str) -> bool {
@@ -116,6 +122,10 @@ impl LineFormat {
 
 fn kafka_exception(message: String) -> Exception {
     Exception::new("org.apache.kafka.common.KafkaException", message)
+}
+
+fn missing_separator(name: &str, number: u64, line: &str) -> Exception {
+    kafka_exception(format!("No {name} found on line number {number}: '{line}'"))
 }
 
 #[cfg(test)]

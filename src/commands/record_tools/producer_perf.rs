@@ -225,8 +225,9 @@ async fn run(call: &Call) -> Result<ExitCode, Exception> {
     Ok(ExitCode::from(u8::from(test.has_failed)))
 }
 
-fn client_properties(call: &Call) -> Result<ClientProperties, Exception> {
-    let values = |new: &str, old: &str| match (call.has(new), call.has(old)) {
+/// The values of an option that has a new and a deprecated name.
+fn renamed_values<'a>(call: &'a Call, new: &str, old: &str) -> Result<Vec<&'a str>, Exception> {
+    match (call.has(new), call.has(old)) {
         (true, true) => Err(Exception::terse(format!(
             "{new} and {old} cannot be specified together."
         ))),
@@ -237,10 +238,14 @@ fn client_properties(call: &Call) -> Result<ClientProperties, Exception> {
             ));
             Ok(call.values(old))
         }
-    };
-    let pairs = values("--command-property", "--producer-props")?;
-    let mut properties =
-        ClientProperties::read(values("--command-config", "--producer.config")?.pop())?;
+    }
+}
+
+fn client_properties(call: &Call) -> Result<ClientProperties, Exception> {
+    let pairs = renamed_values(call, "--command-property", "--producer-props")?;
+    let mut properties = ClientProperties::read(
+        renamed_values(call, "--command-config", "--producer.config")?.pop(),
+    )?;
     for pair in pairs {
         let invalid = || Exception::illegal_argument(format!("Invalid property: {pair}"));
         let (name, value) = pair.split_once('=').ok_or_else(invalid)?;

@@ -79,26 +79,26 @@ fn duration_ms(text: &str) -> Option<i64> {
         // A T must be followed by a time.
         (!time.is_empty()).then_some(())?;
     }
-    let mut total_ms: i64 = 0;
-    let mut add = |rest: &mut &str, unit: char, unit_ms: i64| {
-        let Some((value, after)) = rest.split_once(unit) else {
-            return Some(());
-        };
-        *rest = after;
-        let value_ms = match unit {
-            'S' => seconds_ms(value)?,
-            _ => value.parse::<i64>().ok()?.checked_mul(unit_ms)?,
-        };
-        total_ms = total_ms.checked_add(value_ms)?;
-        Some(())
-    };
     let is_empty = days.is_empty() && time.is_empty();
-    add(&mut days, 'D', DAY_MS)?;
-    add(&mut time, 'H', 3_600_000)?;
-    add(&mut time, 'M', 60_000)?;
-    add(&mut time, 'S', 1000)?;
+    let total_ms = take_part_ms(&mut days, 'D', DAY_MS)?
+        .checked_add(take_part_ms(&mut time, 'H', 3_600_000)?)?
+        .checked_add(take_part_ms(&mut time, 'M', 60_000)?)?
+        .checked_add(take_part_ms(&mut time, 'S', 1000)?)?;
     let is_complete = days.is_empty() && time.is_empty();
     (is_complete && !is_empty).then_some(sign * total_ms)
+}
+
+/// Removes a part such as `12H` from the start of a duration, and returns its milliseconds. A part
+/// that is absent counts as 0, and an invalid one gives `None`.
+fn take_part_ms(rest: &mut &str, unit: char, unit_ms: i64) -> Option<i64> {
+    let Some((value, after)) = rest.split_once(unit) else {
+        return Some(0);
+    };
+    *rest = after;
+    match unit {
+        'S' => seconds_ms(value),
+        _ => value.parse::<i64>().ok()?.checked_mul(unit_ms),
+    }
 }
 
 /// Parses seconds with up to nine decimals after a point or a comma.

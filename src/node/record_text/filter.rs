@@ -136,15 +136,7 @@ fn has_path(json: &Json, path: &str, wanted: Option<&str>) -> bool {
         return true;
     }
     let is_on_path = |(name, member): (&String, _)| {
-        let rest = path.strip_prefix(name.as_str());
-        let rest = rest.and_then(|it| {
-            if it.is_empty() {
-                Some(it)
-            } else {
-                it.strip_prefix('.')
-            }
-        });
-        rest.is_some_and(|it| has_path(member, it, wanted))
+        path_below(path, name).is_some_and(|rest| has_path(member, rest, wanted))
     };
     json.as_object().into_iter().flatten().any(is_on_path)
         || json
@@ -152,6 +144,14 @@ fn has_path(json: &Json, path: &str, wanted: Option<&str>) -> bool {
             .into_iter()
             .flatten()
             .any(|it| has_path(it, path, wanted))
+}
+
+/// The rest of a path whose first step is the member `name`.
+fn path_below<'a>(path: &'a str, name: &str) -> Option<&'a str> {
+    match path.strip_prefix(name)? {
+        "" => Some(""),
+        rest => rest.strip_prefix('.'),
+    }
 }
 
 /// Quotes, spaces and the zeros at the end of a fraction are optional.

@@ -171,10 +171,6 @@ fn ignore_invalid_values(settings: &mut Vec<Setting>) {
 /// Earlier releases ignored Bitnami's variables. The directories that these replace stay in use if
 /// only they have data.
 fn keep_replaced_directories(settings: &mut Vec<Setting>, has_file: bool) {
-    let is_replacement = |it: &Setting| {
-        let is_directory = ["log.dirs", "log.dir", "metadata.log.dir"].contains(&it.name.as_str());
-        is_directory && foreign::bitnami_variable(it).is_some()
-    };
     let Some(replacement) = settings.iter().find(|it| is_replacement(it)) else {
         return;
     };
@@ -183,25 +179,30 @@ fn keep_replaced_directories(settings: &mut Vec<Setting>, has_file: bool) {
     } else {
         DEFAULT_DATA_DIR
     };
-    let formatted_directory = |with_replacements: bool| {
-        let last = |name: &str| {
-            let mut all = settings.iter().rev();
-            let found =
-                all.find(|it| it.name == name && (with_replacements || !is_replacement(it)));
-            found.map(|it| it.value.as_str())
-        };
-        let list = last("log.dirs")
-            .or_else(|| last("log.dir"))
-            .unwrap_or(default);
-        let mut directories = parse_list(list).into_iter();
-        directories.find(|dir| directory_presence(dir) == DirectoryState::Formatted)
-    };
-    if let (None, Some(kept)) = (formatted_directory(true), formatted_directory(false)) {
+    let mut without_replacements = settings.clone();
+    without_replacements.retain(|it| !is_replacement(it));
+    if formatted_directory(settings, default).is_none()
+        && let Some(kept) = formatted_directory(&without_replacements, default)
+    {
         let variable = &replacement.origin;
         let dir = &replacement.value;
         warn!("{variable} is ignored: {dir} is empty and {kept} has data; move the data to use it");
-        settings.retain(|it| !is_replacement(it));
+        *settings = without_replacements;
     }
+}
+
+/// Whether a setting is a data directory that one of Bitnami's variables has set.
+fn is_replacement(setting: &Setting) -> bool {
+    let is_directory = ["log.dirs", "log.dir", "metadata.log.dir"].contains(&setting.name.as_str());
+    is_directory && foreign::bitnami_variable(setting).is_some()
+}
+
+/// The first formatted one of the log directories that these settings select.
+fn formatted_directory(settings: &[Setting], default: &str) -> Option<String> {
+    let last = |name: &str| settings.iter().rfind(|it| it.name == name);
+    let setting = last("log.dirs").or_else(|| last("log.dir"));
+    let mut directories = parse_list(setting.map_or(default, |it| &it.value)).into_iter();
+    directories.find(|dir| directory_presence(dir) == DirectoryState::Formatted)
 }
 
 /// Earlier releases ignored `log.dir` on a node without a file. Data that such a node has stored in

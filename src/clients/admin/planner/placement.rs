@@ -35,6 +35,23 @@ pub(super) struct Replicas {
     pub(super) brokers: Vec<usize>,
 }
 
+impl Replicas {
+    /// The brokers in the order of the assignment. A new replica takes the place of one that has left.
+    fn ordered_brokers(&self) -> Vec<usize> {
+        let new = self.brokers.iter().copied();
+        let mut new = new.filter(|broker| !self.before.contains(&Some(*broker)));
+        let kept = self
+            .before
+            .iter()
+            .map(|old| old.filter(|old| self.brokers.contains(old)));
+        let mut brokers: Vec<usize> = kept
+            .filter_map(|kept| kept.or_else(|| new.next()))
+            .collect();
+        brokers.extend(new);
+        brokers
+    }
+}
+
 /// The move of one replica.
 #[derive(Clone, Copy)]
 pub(super) struct Move {
@@ -222,22 +239,12 @@ impl Placement {
         TopicCounts::new(self.topic_limits.len(), self.brokers.len())
     }
 
-    /// The brokers of each partition. A new replica takes the place of one that has left.
+    /// The brokers of each partition.
     pub(super) fn assignment(&self) -> Vec<Vec<usize>> {
-        let ordered = |it: &Replicas| {
-            let new = it.brokers.iter().copied();
-            let mut new = new.filter(|broker| !it.before.contains(&Some(*broker)));
-            let kept = it
-                .before
-                .iter()
-                .map(|old| old.filter(|old| it.brokers.contains(old)));
-            let mut brokers: Vec<usize> = kept
-                .filter_map(|kept| kept.or_else(|| new.next()))
-                .collect();
-            brokers.extend(new);
-            brokers
-        };
-        self.partitions.iter().map(ordered).collect()
+        self.partitions
+            .iter()
+            .map(Replicas::ordered_brokers)
+            .collect()
     }
 }
 

@@ -36,19 +36,24 @@ impl Gaps {
 
     /// The lines, which are safe to print.
     pub fn lines(&self) -> Vec<String> {
-        let line = |(reason, names): (&String, &BTreeSet<String>)| {
-            let first: Vec<String> = names
-                .iter()
-                .take(NAMES_MAX)
-                .map(|it| printable(it))
-                .collect();
-            match names.len() - first.len() {
-                _ if names.is_empty() => reason.clone(),
-                0 => format!("{reason}: {}", first.join(", ")),
-                more => format!("{reason}: {} and {more} more", first.join(", ")),
-            }
-        };
-        self.0.iter().map(line).collect()
+        self.0
+            .iter()
+            .map(|(reason, names)| line(reason, names))
+            .collect()
+    }
+}
+
+/// A reason with the first few of the names to which it applies.
+fn line(reason: &str, names: &BTreeSet<String>) -> String {
+    let first: Vec<String> = names
+        .iter()
+        .take(NAMES_MAX)
+        .map(|it| printable(it))
+        .collect();
+    match names.len() - first.len() {
+        _ if names.is_empty() => reason.to_owned(),
+        0 => format!("{reason}: {}", first.join(", ")),
+        more => format!("{reason}: {} and {more} more", first.join(", ")),
     }
 }
 

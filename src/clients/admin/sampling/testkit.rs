@@ -28,9 +28,8 @@ impl Story {
         }
     }
 
-    /// Creates or replaces a topic with three replicas and a retention of seven days.
-    pub fn create(&mut self, name: &str, partitions: usize) -> &mut Self {
-        let partition = |index: i32| Partition {
+    fn empty_partition(&self, index: i32) -> Partition {
+        Partition {
             leader: Some(index % 3 + 1),
             replicas: vec![1, 2, 3],
             isr: vec![1, 2, 3],
@@ -41,7 +40,11 @@ impl Story {
             }),
             size: Some(0.0),
             ..Partition::default()
-        };
+        }
+    }
+
+    /// Creates or replaces a topic with three replicas and a retention of seven days.
+    pub fn create(&mut self, name: &str, partitions: usize) -> &mut Self {
         let config = TopicConfig {
             min_insync_replicas: 2,
             retention_seconds: Some(604_800.0),
@@ -53,7 +56,7 @@ impl Story {
             config: Some(config),
             partitions: (0..)
                 .take(partitions)
-                .map(|it| (it, partition(it)))
+                .map(|it| (it, self.empty_partition(it)))
                 .collect(),
         };
         self.created += 1;

@@ -287,6 +287,25 @@ fn overridden(measured: Load, args: &CapacityArgs, rate_scale: f64) -> Load {
     }
 }
 
+/// The size that one copy of a topic reaches under a retention time and a limit for each partition.
+fn size_within(
+    traffic: &TopicTraffic,
+    load: Load,
+    seconds: Option<f64>,
+    bytes: Option<f64>,
+) -> Figure {
+    let seconds = Figure::exact(seconds.unwrap_or(f64::INFINITY));
+    let stored = average(load.compressed(), traffic.records_per_second());
+    // A hot partition reaches the limit of bytes before the others.
+    let sizes = traffic
+        .0
+        .values()
+        .map(|it| it.records_per_second * stored * seconds);
+    sizes
+        .map(|size| size.map(|it| it.min(bytes.unwrap_or(it))))
+        .sum()
+}
+
 fn plan_topic(
     args: &CapacityArgs,
     name: &str,
@@ -295,23 +314,11 @@ fn plan_topic(
     load: Load,
 ) -> TopicPlan {
     let retention = retention(args, topic);
-    let size_within = |seconds: Option<f64>, bytes: Option<f64>| -> Figure {
-        let seconds = Figure::exact(seconds.unwrap_or(f64::INFINITY));
-        let stored = average(load.compressed(), traffic.records_per_second());
-        // A hot partition reaches the limit of bytes before the others.
-        let sizes = traffic
-            .0
-            .values()
-            .map(|it| it.records_per_second * stored * seconds);
-        sizes
-            .map(|size| size.map(|it| it.min(bytes.unwrap_or(it))))
-            .sum()
-    };
     // The size of such a topic lacks its remote part.
     let is_tiered_now = topic.config.is_some_and(|it| it.local_retention.is_some());
     let is_idle = load.records_per_second.complete() == Some(0.0);
     let one_copy = match retention {
-        Retention::Limited { seconds, bytes } => size_within(seconds, bytes),
+        Retention::Limited { seconds, bytes } => size_within(traffic, load, seconds, bytes),
         Retention::Compacted => topic.size().estimated(),
         Retention::Unlimited if is_idle && !is_tiered_now => topic.size(),
         Retention::Unlimited => topic.size().or_more(),
@@ -319,7 +326,7 @@ fn plan_topic(
     };
     let local_retention = local_retention(args, topic, retention);
     let local = local_retention.map(|it| match it.seconds.or(it.bytes) {
-        Some(_) => size_within(it.seconds, it.bytes),
+        Some(_) => size_within(traffic, load, it.seconds, it.bytes),
         None => one_copy,
     });
     let hot_partition = traffic.hot_partition().and_then(|hot| {

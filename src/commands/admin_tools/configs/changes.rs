@@ -65,7 +65,11 @@ fn parse_list(list: &str) -> Result<Vec<(String, String)>, Failure> {
     while pairs.last().is_some_and(|pair| pair.is_empty()) && pairs.len() > 1 {
         pairs.pop();
     }
-    let parse = |pair: &str| match split_outside_brackets(pair, '=')[..] {
+    pairs.into_iter().map(parse_pair).collect()
+}
+
+fn parse_pair(pair: &str) -> Result<(String, String), Failure> {
+    match split_outside_brackets(pair, '=')[..] {
         [key, value] => Ok((
             key.trim().to_owned(),
             value.replace(['[', ']'], "").trim().to_owned(),
@@ -74,8 +78,7 @@ fn parse_list(list: &str) -> Result<Vec<(String, String)>, Failure> {
             "requirement failed: Invalid entity config: all configs to be added must be in the \
              format \"key=val\" or  \"key=[val1,val2]\" to group values which contain commas.",
         )),
-    };
-    pairs.into_iter().map(parse).collect()
+    }
 }
 
 fn split_outside_brackets(text: &str, separator: char) -> Vec<&str> {

@@ -189,6 +189,17 @@ impl Entities {
     }
 }
 
+fn parse_type(name: &str) -> Result<EntityType, Failure> {
+    let known = TYPES.iter().find(|(_, known)| *known == name);
+    known.map(|(kind, _)| *kind).ok_or_else(|| {
+        let known = TYPES.map(|(_, known)| known).join(", ");
+        Failure::invalid(format!(
+            "Invalid entity type {name}, the entity type must be one of {known} with a \
+                 --bootstrap-server or --bootstrap-controller argument"
+        ))
+    })
+}
+
 fn parse_types(options: &Options) -> Result<Vec<EntityType>, Failure> {
     let specific = NAME_OPTIONS.iter().chain(&DEFAULT_OPTIONS);
     let specific = specific.filter(|(option, _)| options.has(option));
@@ -213,17 +224,10 @@ fn parse_types(options: &Options) -> Result<Vec<EntityType>, Failure> {
             "Either --bootstrap-server or --bootstrap-controller must be specified."
         }));
     }
-    let parse = |name: &&str| {
-        let known = TYPES.iter().find(|(_, known)| known == name);
-        known.map(|(kind, _)| *kind).ok_or_else(|| {
-            let known = TYPES.map(|(_, known)| known).join(", ");
-            Failure::invalid(format!(
-                "Invalid entity type {name}, the entity type must be one of {known} with a \
-                 --bootstrap-server or --bootstrap-controller argument"
-            ))
-        })
-    };
-    let types = names.iter().map(parse).collect::<Result<Vec<_>, _>>()?;
+    let types = names
+        .into_iter()
+        .map(parse_type)
+        .collect::<Result<Vec<_>, _>>()?;
     let can_be_combined =
         |kind: &EntityType| matches!(kind, EntityType::Users | EntityType::Clients);
     match types.len() {

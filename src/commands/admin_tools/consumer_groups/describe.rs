@@ -1,5 +1,7 @@
 //! `--describe`: tables with the offsets, the members or the state of groups.
 
+use std::collections::BTreeMap;
+
 use serde_json::{Value, json};
 
 use super::failure::{Failure, nested, print_failure, print_remark};
@@ -171,35 +173,36 @@ async fn offset_rows<'a>(
     partitions.sort();
     partitions.dedup();
     let ends = offsets_at(admin, &partitions, LATEST).await?;
-    let row = |partition: Partition, committed: Option<NextOffset>, reader| {
-        let end = ends.get(&partition).copied();
-        let lag = committed.zip(end).map(|(it, end)| end - it.offset);
-        OffsetRow {
-            partition,
-            committed,
-            end,
-            lag,
-            reader,
-        }
-    };
     let mut members: Vec<&Member> = group.members.iter().collect();
     members.sort_by_key(|member| std::cmp::Reverse(member.assignment.len()));
     let mut rows = Vec::new();
     for member in members {
         for partition in &member.assignment {
-            rows.push(row(
-                partition.clone(),
-                committed.remove(partition),
-                Some(member),
-            ));
+            let offset = committed.remove(partition);
+            rows.push(offset_row(partition.clone(), offset, Some(member), &ends));
         }
     }
-    rows.extend(
-        committed
-            .into_iter()
-            .map(|(at, offset)| row(at, Some(offset), None)),
-    );
+    for (partition, offset) in committed {
+        rows.push(offset_row(partition, Some(offset), None, &ends));
+    }
     Ok(rows)
+}
+
+fn offset_row<'a>(
+    partition: Partition,
+    committed: Option<NextOffset>,
+    reader: Option<&'a Member>,
+    ends: &BTreeMap<Partition, i64>,
+) -> OffsetRow<'a> {
+    let end = ends.get(&partition).copied();
+    let lag = committed.zip(end).map(|(it, end)| end - it.offset);
+    OffsetRow {
+        partition,
+        committed,
+        end,
+        lag,
+        reader,
+    }
 }
 
 fn print_offsets(group: &Group, rows: &[OffsetRow<'_>], is_verbose: bool) -> Result<(), Exception> {

@@ -91,28 +91,34 @@ fn slowest_voter(quorum: &Quorum) -> (&Replica, Option<i64>) {
     (slowest, lag_ms)
 }
 
+/// The lag of a replica, if its log end offset is known.
+fn known_lag(quorum: &Quorum, replica: &Replica) -> Option<i64> {
+    non_negative(replica.log_end_offset).map(|_| lag(quorum, replica))
+}
+
+fn replica_json(quorum: &Quorum, replica: &Replica) -> Value {
+    let endpoints = replica.endpoints.iter().map(slice::from_ref);
+    json!({
+        "id": replica.id,
+        "directory_id": (replica.directory != Uuid::ZERO).then(|| replica.directory.to_string()),
+        "endpoints": Value::from_iter(endpoints.map(print_endpoints)),
+        "log_end_offset": non_negative(replica.log_end_offset),
+        "lag": known_lag(quorum, replica),
+        "last_fetch_timestamp_ms": replica.last_fetch_ms,
+        "last_caught_up_timestamp_ms": replica.last_caught_up_ms,
+    })
+}
+
 /// One document has the facts of both `--status` and `--replication`.
 fn to_json(quorum: &Quorum, cluster_id: &str) -> Value {
-    let known_lag = |it: &Replica| non_negative(it.log_end_offset).map(|_| lag(quorum, it));
-    let replica = |it: &Replica| {
-        let endpoints = it.endpoints.iter().map(slice::from_ref);
-        json!({
-            "id": it.id,
-            "directory_id": (it.directory != Uuid::ZERO).then(|| it.directory.to_string()),
-            "endpoints": Value::from_iter(endpoints.map(print_endpoints)),
-            "log_end_offset": non_negative(it.log_end_offset),
-            "lag": known_lag(it),
-            "last_fetch_timestamp_ms": it.last_fetch_ms,
-            "last_caught_up_timestamp_ms": it.last_caught_up_ms,
-        })
-    };
+    let replica = |it| replica_json(quorum, it);
     let (slowest, lag_ms) = slowest_voter(quorum);
     json!({
         "cluster_id": cluster_id,
         "leader_id": quorum.leader.id,
         "leader_epoch": quorum.leader_epoch,
         "high_watermark": non_negative(quorum.high_watermark),
-        "max_follower_lag": known_lag(slowest),
+        "max_follower_lag": known_lag(quorum, slowest),
         "max_follower_lag_time_ms": lag_ms,
         "voters": Value::from_iter(quorum.voters.iter().map(replica)),
         "observers": Value::from_iter(quorum.observers.iter().map(replica)),

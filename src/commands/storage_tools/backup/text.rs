@@ -14,25 +14,26 @@ const PROGRESS_INTERVAL: Duration = Duration::from_secs(2);
 
 /// Parses RFC 3339, in which the seconds and the zone may be missing, or milliseconds since 1970.
 pub(super) fn parse_time(text: &str) -> Result<i64, String> {
-    let parse = || {
-        let Some((date, rest)) = text.trim().split_once(['T', ' ']) else {
-            return text.parse().ok().filter(|_| text.len() == 13);
-        };
-        let (time, zone) = rest.split_at(rest.find(['Z', '+', '-']).unwrap_or(rest.len()));
-        let (time, fraction) = time.split_once(['.', ',']).unwrap_or((time, ""));
-        let seconds = if time.matches(':').count() == 1 {
-            ":00"
-        } else {
-            ""
-        };
-        let is_plain = fraction.bytes().all(|it| it.is_ascii_digit());
-        parse_datetime(&format!("{date}T{time}{seconds}.{fraction:0<3.3}{zone}"))
-            .ok()
-            .filter(|_| is_plain)
-    };
-    parse().ok_or_else(|| {
+    time_ms(text).ok_or_else(|| {
         "write a time such as 2027-01-02T10:30:00Z or 2027-01-02T11:30+01:00".to_owned()
     })
+}
+
+fn time_ms(text: &str) -> Option<i64> {
+    let Some((date, rest)) = text.trim().split_once(['T', ' ']) else {
+        return text.parse().ok().filter(|_| text.len() == 13);
+    };
+    let (time, zone) = rest.split_at(rest.find(['Z', '+', '-']).unwrap_or(rest.len()));
+    let (time, fraction) = time.split_once(['.', ',']).unwrap_or((time, ""));
+    let seconds = if time.matches(':').count() == 1 {
+        ":00"
+    } else {
+        ""
+    };
+    let is_plain = fraction.bytes().all(|it| it.is_ascii_digit());
+    parse_datetime(&format!("{date}T{time}{seconds}.{fraction:0<3.3}{zone}"))
+        .ok()
+        .filter(|_| is_plain)
 }
 
 pub(super) fn time(ms: i64) -> String {
