@@ -46,9 +46,16 @@ pub struct Group {
     pub protocol_type: String,
     pub state: String,
     pub assignor: String,
-    /// The epochs of the group and of its target assignment. Classic groups have none.
-    pub epochs: Option<(i32, i32)>,
+    /// Classic groups have no epochs.
+    pub epochs: Option<Epochs>,
     pub members: Vec<Member>,
+}
+
+/// The epochs of a group and of its target assignment.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Epochs {
+    pub group: i32,
+    pub target_assignment: i32,
 }
 
 #[derive(Clone, Debug, Default)]
@@ -207,7 +214,10 @@ fn consumer_group(group: &consumer::DescribedGroup) -> Group {
         protocol_type: PROTOCOL_TYPE.to_owned(),
         state: group.group_state.to_string(),
         assignor: group.assignor_name.to_string(),
-        epochs: Some((group.group_epoch, group.assignment_epoch)),
+        epochs: Some(Epochs {
+            group: group.group_epoch,
+            target_assignment: group.assignment_epoch,
+        }),
         members: members.collect(),
     }
 }
@@ -255,7 +265,10 @@ fn share_group(group: &share::DescribedGroup) -> Group {
         protocol_type: "share".to_owned(),
         state: group.group_state.to_string(),
         assignor: group.assignor_name.to_string(),
-        epochs: Some((group.group_epoch, group.assignment_epoch)),
+        epochs: Some(Epochs {
+            group: group.group_epoch,
+            target_assignment: group.assignment_epoch,
+        }),
         members: members.collect(),
     }
 }

@@ -74,8 +74,14 @@ impl<T: Transport> Admin<T> {
 
 const NO_LEADER: Refusal = Refusal::from_code(ErrorCode::LeaderNotAvailable);
 
-/// The error code of each topic in a Metadata response, and the leaders of its partitions.
-struct Leaders(HashMap<String, (i16, HashMap<i32, i32>)>);
+/// The topics of a Metadata response, by their names.
+struct Leaders(HashMap<String, TopicLeaders>);
+
+struct TopicLeaders {
+    code: i16,
+    /// The id of the leader by the index of the partition.
+    leaders: HashMap<i32, i32>,
+}
 
 impl From<MetadataResponse> for Leaders {
     fn from(response: MetadataResponse) -> Self {
@@ -83,7 +89,8 @@ impl From<MetadataResponse> for Leaders {
             let partitions = topic.partitions.iter();
             let leaders = partitions.map(|it| (it.partition_index, it.leader_id.0));
             let leaders = leaders.collect();
-            Some((topic.name?.to_string(), (topic.error_code, leaders)))
+            let code = topic.error_code;
+            Some((topic.name?.to_string(), TopicLeaders { code, leaders }))
         });
         Self(topics.collect())
     }
@@ -92,7 +99,7 @@ impl From<MetadataResponse> for Leaders {
 impl Leaders {
     /// The leader of a partition; `None` if it is offline.
     fn of(&self, (topic, index): &Partition) -> Outcome<Option<i32>> {
-        let (code, leaders) = self.0.get(topic).ok_or(NO_LEADER)?;
+        let TopicLeaders { code, leaders } = self.0.get(topic).ok_or(NO_LEADER)?;
         let due_to = |reason: &str| {
             format!("Failed to fetch metadata for partition {topic}-{index} due to {reason}")
         };

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::client::Admin;
-use super::groups::{Group, Member};
+use super::groups::{Epochs, Group, Member};
 use super::outcome::{check, first_error, only};
 use super::partitions::Partition;
 use super::transport::Transport;
@@ -98,7 +98,10 @@ impl StreamsGroup {
             protocol_type: "streams".to_owned(),
             state: described.group_state.to_string(),
             assignor: described.assignor_name.as_deref().unwrap_or("").to_owned(),
-            epochs: Some((described.group_epoch, described.assignment_epoch)),
+            epochs: Some(Epochs {
+                group: described.group_epoch,
+                target_assignment: described.assignment_epoch,
+            }),
             members: members.map(|it| member(it, &subtopologies)).collect(),
         };
         let threads = described.members.iter().map(|it| Thread {

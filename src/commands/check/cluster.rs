@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use super::metadata;
 use super::options::{self, CORRECT, LEAVE_ZOOKEEPER, NodeOptions};
-use super::report::{Report, Severity};
+use super::report::{Problem, Report, Severity};
 use super::tiered::Obstacle;
 use barnabas_admin::acls::AclFilter;
 use barnabas_admin::configs::{Entry, Keys, Resource, ResourceType, own_values};
@@ -46,7 +46,9 @@ pub(super) async fn check(
 ) {
     let mut admin = match connect(kind, addresses, client).await {
         Ok(admin) => admin,
-        Err((why, remedy)) => return report.add(Severity::Unchecked, addresses, why, remedy),
+        Err(Problem { cause, remedy }) => {
+            return report.add(Severity::Unchecked, addresses, cause, remedy);
+        }
     };
     match cluster_id(&mut admin).await {
         Ok(Some(id)) => report.add_cluster_id(&id, addresses),
@@ -124,19 +126,21 @@ pub(super) fn note_other_role(has_brokers: bool, report: &mut Report) {
     report.add(Severity::Note, "the running nodes", problem, remedy);
 }
 
-/// Fails with the problem and its remedy.
 async fn connect(
     kind: EndpointType,
     addresses: &str,
     client: Option<&str>,
-) -> Result<Admin, (String, &'static str)> {
+) -> Result<Admin, Problem> {
     let access = Access {
         bootstrap_servers: Some(addresses),
         command_config: client,
         client_id: "barnabas-check",
         timeout: REQUEST_TIMEOUT,
     };
-    let mut options = access.options().map_err(|why| (why, CORRECT))?;
+    let mut options = access.options().map_err(|cause| Problem {
+        cause,
+        remedy: CORRECT,
+    })?;
     // A wrong address is the usual cause of a failure, and does not deserve a minute of retries.
     options.api_timeout = options.api_timeout.min(options.request_timeout);
     let connected = Cluster::connect_to(kind, options).await;
@@ -147,7 +151,10 @@ async fn connect(
         } else {
             remedy_for_connection(&error)
         };
-        (error.to_string(), remedy)
+        Problem {
+            cause: error.to_string(),
+            remedy,
+        }
     })
 }
 

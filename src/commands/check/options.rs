@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
 use super::advice;
-use super::report::{Report, Severity};
+use super::report::{Problem, Report, Severity};
 use barnabas_config::alter::is_sasl_option;
 use barnabas_config::authorizer;
 use barnabas_config::broker::{find_option, find_warnings};
@@ -298,8 +298,8 @@ impl NodeOptions {
         }
         let mut has_passed = true;
         for (listener, mechanism) in sasl_mechanisms(config) {
-            if let Err((why, remedy)) = check_mechanism(config, listener, &mechanism) {
-                let problem = format!("listener {listener}: {why}");
+            if let Err(Problem { cause, remedy }) = check_mechanism(config, listener, &mechanism) {
+                let problem = format!("listener {listener}: {cause}");
                 report.add(Severity::Blocker, &self.node, problem, remedy);
                 has_passed = false;
             }
@@ -332,28 +332,27 @@ fn sasl_mechanisms(config: &BrokerConfig) -> Vec<(&String, String)> {
     found
 }
 
-/// Returns the problem and the remedy if a mechanism cannot be used.
-fn check_mechanism(
-    config: &BrokerConfig,
-    listener: &str,
-    name: &str,
-) -> Result<(), (String, &'static str)> {
+/// Fails if a mechanism cannot be used.
+fn check_mechanism(config: &BrokerConfig, listener: &str, name: &str) -> Result<(), Problem> {
     let mechanism = SaslMechanism::parse("", name).map_err(|_| match name {
-        "GSSAPI" => (
-            "Kerberos (GSSAPI) is not supported".to_owned(),
-            advice::KERBEROS,
-        ),
-        _ => (
-            format!("the SASL mechanism {name} is not supported"),
-            "Move its clients to SCRAM, OAUTHBEARER or PLAIN, then remove the mechanism.",
-        ),
+        "GSSAPI" => Problem {
+            cause: "Kerberos (GSSAPI) is not supported".to_owned(),
+            remedy: advice::KERBEROS,
+        },
+        _ => Problem {
+            cause: format!("the SASL mechanism {name} is not supported"),
+            remedy: "Move its clients to SCRAM, OAUTHBEARER or PLAIN, then remove the mechanism.",
+        },
     })?;
     let java = JavaEnvironment::default();
     let options = SaslOptions::of_listener(config, &java, listener, mechanism);
     options.map(drop).map_err(|error| {
         let remedy = "Use only the login modules and callback handlers that come with Apache \
                       Kafka, with the users in SCRAM or in the JAAS entry.";
-        (error.message, remedy)
+        Problem {
+            cause: error.message,
+            remedy,
+        }
     })
 }
 

@@ -42,14 +42,26 @@ struct Finding {
     is_ignored_at_start: bool,
 }
 
+/// A problem with its remedy, before it has a severity and a place.
+pub(super) struct Problem {
+    pub(super) cause: String,
+    pub(super) remedy: &'static str,
+}
+
+#[derive(Debug)]
+struct SeenCluster {
+    id: String,
+    place: String,
+}
+
 #[derive(Debug, Default)]
 pub(super) struct Report {
     /// What has been read.
     subjects: Vec<String>,
     /// Whether the same run checks the file of a node.
     pub(super) has_file: bool,
-    /// The first id of a cluster that was read, with its place.
-    cluster: Option<(String, String)>,
+    /// The first cluster that was read.
+    cluster: Option<SeenCluster>,
     findings: BTreeMap<Finding, Vec<String>>,
 }
 
@@ -109,11 +121,14 @@ impl Report {
 
     /// Notes the cluster to which a place belongs. Parts of two clusters give no verdict on either.
     pub(super) fn add_cluster_id(&mut self, id: &str, place: &str) {
-        let first = || (id.to_owned(), place.to_owned());
-        let (first_id, first_place) = self.cluster.get_or_insert_with(first).clone();
-        if first_id != id {
+        let first = self.cluster.get_or_insert_with(|| SeenCluster {
+            id: id.to_owned(),
+            place: place.to_owned(),
+        });
+        if first.id != id {
             let problem = format!(
-                "the check has read two clusters: {first_id} in {first_place}, and {id} in {place}"
+                "the check has read two clusters: {} in {}, and {id} in {place}",
+                first.id, first.place
             );
             let remedy = "Name a file and addresses of the same cluster, and check again.";
             self.add(Severity::Unchecked, place, problem, remedy);

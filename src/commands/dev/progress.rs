@@ -249,8 +249,14 @@ pub(super) struct HasRecords {
     topic: String,
     partition: Option<i32>,
     count: u64,
-    /// The offset up to which records are counted, and their number.
-    counted: ByPartition<(i64, u64)>,
+    counted: ByPartition<Counted>,
+}
+
+/// The number of readable records below an offset of one partition.
+#[derive(Clone, Copy, Default)]
+struct Counted {
+    end: i64,
+    records: u64,
 }
 
 impl HasRecords {
@@ -281,17 +287,18 @@ impl HasRecords {
         let enough = self.count;
         for partition in &partitions {
             let known = self.counted.lock().get(&partition.key()).copied();
-            let (start, before) = known.unwrap_or_default();
+            let before = known.unwrap_or_default();
             let counted = cluster.on_leader(partition, move |it| async move {
-                let end = stable_end(it.clone()).await?.max(start);
-                Ok((end, before + count_records(it, start..end, enough).await?))
+                let end = stable_end(it.clone()).await?.max(before.end);
+                let records = before.records + count_records(it, before.end..end, enough).await?;
+                Ok(Counted { end, records })
             });
             let counted = counted.await.unwrap_or_else(|pending| {
                 failure = Some(pending);
-                (start, before)
+                before
             });
             self.counted.lock().insert(partition.key(), counted);
-            total += counted.1;
+            total += counted.records;
             if total >= enough {
                 return Ok(());
             }

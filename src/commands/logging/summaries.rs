@@ -36,7 +36,16 @@ const OTHER_LINES_MAX: usize = 100;
 
 /// The current period of each kind of line.
 #[derive(Debug, Default)]
-pub(super) struct Summaries(BTreeMap<(Level, &'static str, String), Period>);
+pub(super) struct Summaries(BTreeMap<LineKind, Period>);
+
+/// Lines of the same kind share one limit and one summary.
+#[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
+struct LineKind {
+    level: Level,
+    logger: &'static str,
+    /// The message of a line with a subject, and otherwise its place in the code.
+    origin: String,
+}
 
 #[derive(Debug)]
 struct Period {
@@ -59,7 +68,7 @@ fn subject_of(line: &Line) -> Option<(&str, usize)> {
 impl Summaries {
     /// Returns whether a line is written. The periods that have ended must have been taken.
     pub(super) fn admit(&mut self, line: &Line, place: &str, now: Instant) -> bool {
-        let (kind, subject, lines_max) = match subject_of(line) {
+        let (origin, subject, lines_max) = match subject_of(line) {
             Some((subject, lines_max)) => (&*line.message, subject, lines_max),
             None if line.logger == audit::LOGGER => return true,
             None => {
@@ -68,7 +77,11 @@ impl Summaries {
                 (place, first.map_or("", |it| it.1.as_str()), OTHER_LINES_MAX)
             }
         };
-        let kind = (line.level, line.logger, kind.to_owned());
+        let kind = LineKind {
+            level: line.level,
+            logger: line.logger,
+            origin: origin.to_owned(),
+        };
         let period = self.0.entry(kind).or_insert_with(|| Period {
             message: line.message.clone(),
             end: now + PERIOD,
@@ -99,7 +112,7 @@ impl Summaries {
         let ended = self.0.extract_if(.., |_, period| period.end <= now);
         let ended = ended.filter(|(_, period)| period.omitted.count() > 0);
         let mut summaries = Vec::new();
-        for ((level, logger, _), period) in ended {
+        for (kind, period) in ended {
             let message = &period.message;
             let lists = if period.at_risk.is_empty() {
                 vec![period.omitted.to_string()]
@@ -114,7 +127,7 @@ impl Summaries {
                     ),
                     ("names", Value::String(names)),
                 ],
-                ..Line::new(level, logger, format_args!("summary: {message}"))
+                ..Line::new(kind.level, kind.logger, format_args!("summary: {message}"))
             }));
         }
         summaries

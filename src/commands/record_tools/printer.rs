@@ -16,7 +16,7 @@ use crate::signals::Signals;
 use barnabas_base::logging::{error, warn};
 use barnabas_client::consumer::ReceivedRecord;
 use barnabas_os::{clock, tasks};
-use barnabas_record_text::filter::{Filter, Needle};
+use barnabas_record_text::filter::{Filter, Needle, WantedField};
 use barnabas_tool_support::defaults::Invocation;
 use barnabas_tool_support::options::{OptionSpec, Options};
 use barnabas_tool_support::outcome;
@@ -352,8 +352,14 @@ fn record_format(options: &Options, property_option: &str) -> Result<RecordForma
     let field = options
         .value(FIELD.name)
         .map(|it| match it.split_once('=') {
-            Some((path, value)) => (path.to_owned(), Some(value.to_owned())),
-            None => (it.to_owned(), None),
+            Some((path, value)) => WantedField {
+                path: path.to_owned(),
+                value: Some(value.to_owned()),
+            },
+            None => WantedField {
+                path: it.to_owned(),
+                value: None,
+            },
         });
     let text = options.value(SEARCH.name).map(Needle::new);
     format.filter = (field.is_some() || text.is_some()).then(|| Filter {

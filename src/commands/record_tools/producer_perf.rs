@@ -357,10 +357,16 @@ impl Test<'_> {
 /// Makes the records of a test.
 struct Records {
     payload: Payload,
-    /// The number of keys, and whether they are random.
-    keys: Option<(u64, bool)>,
+    keys: Option<Keys>,
     random: u64,
     record: NewRecord,
+}
+
+/// The keys are the numbers below `count`, in turn or at random.
+#[derive(Clone, Copy)]
+struct Keys {
+    count: u64,
+    is_random: bool,
 }
 
 enum Payload {
@@ -384,7 +390,10 @@ impl Records {
         let kind = call.value("--key-distribution").unwrap_or("none");
         let keys = match (kind, positive(call, "--record-key-range")?) {
             ("none", None) => None,
-            ("range" | "random", Some(count)) => Some((count, kind == "random")),
+            ("range" | "random", Some(count)) => Some(Keys {
+                count,
+                is_random: kind == "random",
+            }),
             _ => {
                 return Err(Exception::terse(
                     "--record-key-range and --key-distribution range or random need each other.",
@@ -424,7 +433,7 @@ impl Records {
             }
             Payload::Number => value.extend(number.to_string().bytes()),
         }
-        self.record.key = self.keys.map(|(count, is_random)| {
+        self.record.key = self.keys.map(|Keys { count, is_random }| {
             let key = if is_random {
                 next_random(&mut self.random)
             } else {

@@ -14,8 +14,8 @@ pub struct Filter {
     pub key: Option<String>,
     /// A part of the key, the value or a header.
     pub text: Option<Needle>,
-    /// A path with dots into the JSON of the value or the key, and the whole value that it must have.
-    pub field: Option<(String, Option<String>)>,
+    /// A field in the JSON of the value or the key.
+    pub field: Option<WantedField>,
     /// The whole name of a header.
     pub header: Option<String>,
     /// A part of the value of that header, or of any if no name is given.
@@ -23,6 +23,14 @@ pub struct Filter {
     /// The lowest and the highest timestamp.
     pub since: Option<i64>,
     pub until: Option<i64>,
+}
+
+/// A field that a record must have.
+pub struct WantedField {
+    /// The names that lead to the field, separated by dots.
+    pub path: String,
+    /// The whole value that the field must have. Without one, any value but `null` matches.
+    pub value: Option<String>,
 }
 
 /// A text as it is typed, as JSON escapes it, and without the space that indented JSON has after a name.
@@ -108,7 +116,7 @@ impl Filter {
     }
 
     fn has_field(&self, text: Option<&[u8]>) -> Result<bool, String> {
-        let Some((path, wanted)) = &self.field else {
+        let Some(WantedField { path, value }) = &self.field else {
             return Ok(true);
         };
         let text = text.filter(|it| matches!(it.trim_ascii_start(), [b'{' | b'[', ..]));
@@ -121,7 +129,7 @@ impl Filter {
                 // The JSON of Protobuf has `orderId` for the field `order_id`.
                 Ok([path, &camel_case(path, false)]
                     .iter()
-                    .any(|it| has_path(&json, it, wanted.as_deref())))
+                    .any(|it| has_path(&json, it, value.as_deref())))
             }
             // The record may have the field, so the search must not pass over it silently.
             Some(Err(JsonError::Limit(why))) => Err(why.to_string()),
@@ -250,7 +258,10 @@ mod tests {
     #[test]
     fn a_limit_of_the_parser_fails_a_search_for_a_field_but_a_syntax_error_does_not() {
         let filter = Filter {
-            field: Some(("a".to_owned(), None)),
+            field: Some(WantedField {
+                path: "a".to_owned(),
+                value: None,
+            }),
             ..Filter::default()
         };
         assert_eq!(filter.has_field(Some(b"{a")), Ok(false));

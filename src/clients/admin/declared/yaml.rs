@@ -53,8 +53,20 @@ pub(super) struct Entry {
     pub(super) node: Rc<Node>,
 }
 
-/// A line with the mistake after which the rest cannot be read.
-type Fatal = (usize, String);
+/// A mistake after which the rest of the text cannot be read.
+struct Fatal {
+    line: usize,
+    message: String,
+}
+
+impl Fatal {
+    fn new(line: usize, message: impl Into<String>) -> Self {
+        Self {
+            line,
+            message: message.into(),
+        }
+    }
+}
 
 /// Returns the only document of a text; `None` if it is empty or cannot be read.
 pub(super) fn parse(text: &str, mistakes: &mut Mistakes) -> Option<Rc<Node>> {
@@ -69,8 +81,8 @@ pub(super) fn parse(text: &str, mistakes: &mut Mistakes) -> Option<Rc<Node>> {
         size: Size::default(),
         mistakes,
     };
-    reader.only_document().unwrap_or_else(|(line, message)| {
-        mistakes.add(line, message);
+    reader.only_document().unwrap_or_else(|fatal| {
+        mistakes.add(fatal.line, fatal.message);
         None
     })
 }
@@ -99,7 +111,7 @@ impl<'a, T: Input> Reader<'a, T> {
             };
             if found.is_some() {
                 let message = "a second document begins here; remove the --- and join both";
-                return Err((node.line, message.into()));
+                return Err(Fatal::new(node.line, message));
             }
             found = Some(node);
         }
@@ -200,13 +212,13 @@ impl<'a, T: Input> Reader<'a, T> {
              opening bracket on the line of its key",
             read_ahead::CHARS_MAX
         );
-        (line, message)
+        Fatal::new(line, message)
     }
 
     fn alias(&mut self, anchor: usize, line: usize, depth: usize) -> Result<Rc<Node>, Fatal> {
         let node = self.anchors.get(&anchor).cloned();
         let node =
-            node.ok_or_else(|| (line, "an alias refers to a value that contains it".into()))?;
+            node.ok_or_else(|| Fatal::new(line, "an alias refers to a value that contains it"))?;
         check_depth(depth + node.height, line)?;
         self.size.nodes += node.size.nodes;
         self.size.text_bytes += node.size.text_bytes;
@@ -280,7 +292,7 @@ impl<'a, T: Input> Reader<'a, T> {
             return Ok(());
         };
         let message = format!("the file has more than {limit} with its aliases written out");
-        Err((line, message))
+        Err(Fatal::new(line, message))
     }
 }
 
@@ -288,7 +300,7 @@ fn check_depth(depth: usize, line: usize) -> Result<(), Fatal> {
     if depth <= DEPTH_MAX {
         Ok(())
     } else {
-        Err((line, too_deep()))
+        Err(Fatal::new(line, too_deep()))
     }
 }
 
@@ -303,7 +315,7 @@ fn check_tag(tag: Option<&Tag>, line: usize) -> Result<(), Fatal> {
         return Ok(());
     }
     let message = "tags are not supported; a value that begins with ! needs quotes";
-    Err((line, message.into()))
+    Err(Fatal::new(line, message))
 }
 
 /// Rewords an error of the YAML parser. Its errors have no kinds, so their texts have to decide.
@@ -329,17 +341,14 @@ fn syntax_error(error: &ScanError, text: &str) -> Fatal {
         let has_content = text.trim_start().starts_with(|it| it != '#');
         if !allows_tabs && has_content && text.trim_start_matches(' ').starts_with('\t') {
             let message = "the line is indented with a tab, and YAML allows only spaces";
-            return (line, message.into());
+            return Fatal::new(line, message);
         }
         if text.contains(":\u{a0}") || text.trim_start_matches(' ').starts_with('\u{a0}') {
-            return (
-                line,
-                "the line has a no-break space in place of a space".into(),
-            );
+            return Fatal::new(line, "the line has a no-break space in place of a space");
         }
     }
     let cause = match error.info() {
-        "recursion limit exceeded" => return (line, too_deep()),
+        "recursion limit exceeded" => return Fatal::new(line, too_deep()),
         // The rest of this message is a character of the document.
         info if info.starts_with("unexpected character") => {
             "a value that begins with this character needs quotes"
@@ -349,5 +358,5 @@ fn syntax_error(error: &ScanError, text: &str) -> Fatal {
         }
         info => info,
     };
-    (line, format!("invalid YAML at column {column}: {cause}"))
+    Fatal::new(line, format!("invalid YAML at column {column}: {cause}"))
 }

@@ -103,14 +103,25 @@ fn least_crowded(
     })
 }
 
-/// Ranks a broker by the aims in their order, with `added` further replicas of the topic.
-fn fullness(
-    placement: &Placement,
-    partition: usize,
-    broker: usize,
-    added: isize,
-) -> (isize, usize, isize, i64) {
+/// How full a broker is. The order of the fields is that of the planner's aims.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct Fullness {
+    /// The replicas of the topic that the broker would have above its limit, or else 0.
+    excess_afterwards: isize,
+    replicas: usize,
+    /// The replicas of the topic that it has above its limit now; negative if it has room.
+    excess: isize,
+    bytes: i64,
+}
+
+/// Ranks a broker as if it had `added` further replicas of the topic.
+fn fullness(placement: &Placement, partition: usize, broker: usize, added: isize) -> Fullness {
     let excess = placement.topic_excess(partition, broker);
     let load = &placement.brokers[broker];
-    ((excess + added).max(0), load.replicas, excess, load.bytes)
+    Fullness {
+        excess_afterwards: (excess + added).max(0),
+        replicas: load.replicas,
+        excess,
+        bytes: load.bytes,
+    }
 }

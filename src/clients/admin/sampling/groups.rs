@@ -38,8 +38,14 @@ pub(super) struct Groups {
     listing: Outcome,
     listed: Vec<ListedGroup>,
     omitted: usize,
-    /// With the errors in place of offsets.
-    groups: Vec<(String, Group, Vec<ErrorCode>)>,
+    groups: Vec<SampledGroup>,
+}
+
+struct SampledGroup {
+    id: String,
+    group: Group,
+    /// The errors that the broker has returned in place of offsets.
+    errors: Vec<ErrorCode>,
 }
 
 impl Query for GroupsQuery {
@@ -114,10 +120,10 @@ async fn read_positions(
 async fn read_consumed_topics(
     client: &mut Client,
     listed: &[(&ListedGroup, GroupKind)],
-    groups: &mut [(String, Group, Vec<ErrorCode>)],
+    groups: &mut [SampledGroup],
 ) -> Result<(), ClientError> {
     let mut running = Vec::new();
-    for ((listed, kind), (_, group, _)) in listed.iter().zip(groups) {
+    for ((listed, kind), SampledGroup { group, .. }) in listed.iter().zip(groups) {
         if *kind != GroupKind::Share && listed.state != "Empty" && group.committed.is_some() {
             running.push((*listed, group));
         }
@@ -148,7 +154,7 @@ fn pack(
     (listed, kind): (&ListedGroup, GroupKind),
     positions: Outcome<Results<Position>>,
     read_at: Instant,
-) -> (String, Group, Vec<ErrorCode>) {
+) -> SampledGroup {
     let mut errors = Vec::new();
     let positions = positions.map_err(|refusal| errors.push(refusal.code)).ok();
     let committed = positions.map(|positions| {
@@ -173,7 +179,11 @@ fn pack(
         may_lack_topics: false,
         read_at,
     };
-    (listed.id.clone(), group, errors)
+    SampledGroup {
+        id: listed.id.clone(),
+        group,
+        errors,
+    }
 }
 
 /// `None` for a group without offsets, such as one of Kafka Connect.
@@ -205,7 +215,7 @@ impl Groups {
             sample.listed_groups.insert(listed.id.clone(), listed);
         }
         sample.omitted_groups += self.omitted;
-        for (id, group, errors) in self.groups {
+        for SampledGroup { id, group, errors } in self.groups {
             for code in errors {
                 sample.gaps.add_error(Subject::Lag, code, &id);
             }
@@ -255,7 +265,7 @@ mod tests {
         };
         let mut sample = story.sample();
         groups.add_to(&mut sample, 1);
-        let lags = sample.lags(&sample.groups["jobs"]).map(|it| it.2);
+        let lags = sample.lags(&sample.groups["jobs"]).map(|it| it.lag);
         lags.sum::<crate::sampling::figure::Figure>()
             .show(|it| it.to_string())
     }

@@ -30,6 +30,14 @@ pub struct LagSum {
     pub uncommitted: usize,
 }
 
+/// The lag of a group in one partition.
+#[derive(Clone, Copy, Debug)]
+pub struct PartitionLag<'a> {
+    pub topic: &'a str,
+    pub index: i32,
+    pub lag: Figure,
+}
+
 impl<'a> LagSums<'a> {
     /// Reads each partition of the sample once.
     pub fn new(sample: &'a Sample) -> Self {
@@ -83,7 +91,7 @@ impl<'a> LagSums<'a> {
 
 impl Sample {
     /// The lag of a group in each partition of the topics that it reads.
-    pub fn lags<'a>(&'a self, group: &'a Group) -> impl Iterator<Item = (&'a str, i32, Figure)> {
+    pub fn lags<'a>(&'a self, group: &'a Group) -> impl Iterator<Item = PartitionLag<'a>> {
         let topics = group.committed.iter().flatten();
         topics.flat_map(move |(name, positions)| {
             let positions: HashMap<_, _> = positions.iter().map(|it| (it.index, it)).collect();
@@ -93,7 +101,11 @@ impl Sample {
                 let at = positions.get(index).copied();
                 let at = at.unwrap_or_else(|| Position::new(*index, None));
                 let lag = distance(group, partition, at, committed_offset);
-                (name.as_str(), *index, lag)
+                PartitionLag {
+                    topic: name,
+                    index: *index,
+                    lag,
+                }
             })
         })
     }
@@ -102,15 +114,12 @@ impl Sample {
     pub fn committed_lags<'a>(
         &'a self,
         group: &'a Group,
-    ) -> impl Iterator<Item = (&'a str, i32, Figure)> {
+    ) -> impl Iterator<Item = PartitionLag<'a>> {
         self.distances(group, committed_offset)
     }
 
     /// Like [`Self::committed_lags`], without the records that were deleted before they were read.
-    pub fn backlogs<'a>(
-        &'a self,
-        group: &'a Group,
-    ) -> impl Iterator<Item = (&'a str, i32, Figure)> {
+    pub fn backlogs<'a>(&'a self, group: &'a Group) -> impl Iterator<Item = PartitionLag<'a>> {
         self.distances(group, |offsets, committed| committed.max(offsets.start))
     }
 
@@ -118,13 +127,17 @@ impl Sample {
         &'a self,
         group: &'a Group,
         from: Origin,
-    ) -> impl Iterator<Item = (&'a str, i32, Figure)> {
+    ) -> impl Iterator<Item = PartitionLag<'a>> {
         let topics = group.committed.iter().flatten();
         topics.flat_map(move |(name, positions)| {
             let topic = self.topics.get(name);
             positions.iter().filter_map(move |at| {
                 let lag = distance(group, topic?.partitions.get(&at.index)?, at, from);
-                Some((name.as_str(), at.index, lag))
+                Some(PartitionLag {
+                    topic: name,
+                    index: at.index,
+                    lag,
+                })
             })
         })
     }

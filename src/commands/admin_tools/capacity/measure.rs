@@ -108,16 +108,20 @@ impl Observation {
             needs = Needs::total(&[needs, Needs::UNKNOWN]);
             rate = rate.or_more();
         }
-        let (group, behind, arriving) = match (args.backlog, args.group_capacity) {
+        let backlog = match (args.backlog, args.group_capacity) {
             (None, Some(_)) => self.largest_backlog(&topics),
-            (backlog, _) => (None, backlog.into(), rate),
+            (records, _) => Backlog {
+                group: None,
+                records: records.into(),
+                arriving: rate,
+            },
         };
         let mut plan = Plan::new(
             args,
             inputs(args, &topics, rate, &needs),
             needs,
-            behind,
-            arriving,
+            backlog.records,
+            backlog.arriving,
         );
         let disks = self.later.disks.iter();
         plan.measurement = Some(Measurement {
@@ -126,7 +130,7 @@ impl Observation {
             fullest_disk: disks
                 .max_by(|a, b| a.occupancy.total_cmp(&b.occupancy))
                 .cloned(),
-            group_with_backlog: group,
+            group_with_backlog: backlog.group,
             notes: notes.lines(),
         });
         Ok(plan)
@@ -186,22 +190,26 @@ impl Observation {
         load
     }
 
-    /// The group with the highest lag in the topics, this lag, and the rate of the group's topics.
-    fn largest_backlog(&self, topics: &[TopicPlan]) -> (Option<String>, Figure, Figure) {
+    /// The backlog of the group with the highest lag in the topics.
+    fn largest_backlog(&self, topics: &[TopicPlan]) -> Backlog {
         let rates = topics
             .iter()
             .map(|it| (it.name.as_str(), it.load.records_per_second));
         let rates: HashMap<&str, Figure> = rates.collect();
         let backlogs = self.later.groups.iter().filter_map(|(name, group)| {
             let is_read = |topic| rates.contains_key(topic) && self.is_reading(name, topic);
-            let lags = || self.later.backlogs(group).filter(|it| is_read(it.0));
-            let read: BTreeSet<&str> = lags().map(|it| it.0).collect();
-            let behind: Figure = lags().map(|it| it.2).sum();
+            let lags = || self.later.backlogs(group).filter(|it| is_read(it.topic));
+            let read: BTreeSet<&str> = lags().map(|it| it.topic).collect();
+            let records: Figure = lags().map(|it| it.lag).sum();
             let arriving: Figure = read.iter().map(|topic| rates[topic]).sum();
-            (!read.is_empty()).then(|| (Some(name.clone()), behind, arriving))
+            (!read.is_empty()).then(|| Backlog {
+                group: Some(name.clone()),
+                records,
+                arriving,
+            })
         });
         backlogs
-            .min_by(|a, b| a.1.descending(b.1))
+            .min_by(|a, b| a.records.descending(b.records))
             .unwrap_or_default()
     }
 
@@ -285,6 +293,16 @@ fn overridden(measured: Load, args: &CapacityArgs, rate_scale: f64) -> Load {
         replicas: args.replicas.map_or(measured.replicas, Figure::exact),
         groups: args.groups.map_or(measured.groups, Figure::exact),
     }
+}
+
+/// The records that a group has yet to read.
+#[derive(Default)]
+struct Backlog {
+    /// `None` if the command line gives the backlog, or no group reads the topics.
+    group: Option<String>,
+    records: Figure,
+    /// The records per second that are written to the topics of the group.
+    arriving: Figure,
 }
 
 /// The size that one copy of a topic reaches under a retention time and a limit for each partition.

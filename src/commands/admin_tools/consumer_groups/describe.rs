@@ -273,7 +273,7 @@ fn print_members(group: &Group, is_verbose: bool) -> Result<(), Exception> {
         let shown = cells.filter(|(_, (_, _, is_shown))| *is_shown);
         shown.map(|(cell, _)| cell).collect()
     };
-    let target_epoch = group.epochs.map(|(_, assignment_epoch)| assignment_epoch);
+    let target_epoch = group.epochs.map(|it| it.target_assignment);
     let mut rows = vec![shown(columns.map(|(name, _, _)| name.to_owned()))];
     for member in &group.members {
         rows.push(shown([
@@ -338,12 +338,12 @@ fn print_state(group: &Group, coordinator: String, is_verbose: bool) -> Result<(
         (
             "GROUP-EPOCH",
             Fixed(15),
-            cell(group.epochs.map(|(group_epoch, _)| group_epoch)),
+            cell(group.epochs.map(|it| it.group)),
         ),
         (
             "TARGET-ASSIGNMENT-EPOCH",
             Fixed(25),
-            cell(group.epochs.map(|(_, assignment_epoch)| assignment_epoch)),
+            cell(group.epochs.map(|it| it.target_assignment)),
         ),
         ("#MEMBERS", Fixed(0), group.members.len().to_string()),
     ];

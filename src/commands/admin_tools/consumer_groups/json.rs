@@ -35,8 +35,8 @@ pub(crate) fn described(group: &Group, fields: Value) -> Value {
         "name": group.id,
         "state": known(&group.state),
         "assignor": non_empty(&group.assignor),
-        "group_epoch": group.epochs.map(|(group_epoch, _)| group_epoch),
-        "target_assignment_epoch": group.epochs.map(|(_, assignment_epoch)| assignment_epoch),
+        "group_epoch": group.epochs.map(|it| it.group),
+        "target_assignment_epoch": group.epochs.map(|it| it.target_assignment),
         "member_count": group.members.len(),
     });
     merged(common, fields)

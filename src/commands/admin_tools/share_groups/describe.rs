@@ -170,8 +170,8 @@ fn print_state(group: &Group, coordinator: String, is_verbose: bool) {
         group.id.clone(),
         coordinator,
         group.state.clone(),
-        cell(group.epochs.map(|(group_epoch, _)| group_epoch)),
-        cell(group.epochs.map(|(_, assignment_epoch)| assignment_epoch)),
+        cell(group.epochs.map(|it| it.group)),
+        cell(group.epochs.map(|it| it.target_assignment)),
         group.members.len().to_string(),
     ];
     print_columns(columns, [row], is_verbose);

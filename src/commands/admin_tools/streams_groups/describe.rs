@@ -140,27 +140,47 @@ async fn offset_rows(
     Ok(rows.collect())
 }
 
-/// Prints a table of the columns whose flag is set.
+struct Column {
+    title: &'static str,
+    width: Width,
+    is_shown: bool,
+}
+
+impl Column {
+    fn new(title: &'static str, width: Width) -> Self {
+        Self {
+            title,
+            width,
+            is_shown: true,
+        }
+    }
+
+    fn only_if(self, is_shown: bool) -> Self {
+        Self { is_shown, ..self }
+    }
+}
+
+/// Prints a table of the columns that are shown. Each row has a cell for the others too.
 fn print_columns<const N: usize>(
-    columns: [(&str, Width, bool); N],
+    columns: [Column; N],
     rows: impl IntoIterator<Item = [String; N]>,
 ) {
-    let shown = Vec::from_iter((0..N).filter(|at| columns[*at].2));
-    let rows = std::iter::once(columns.map(|(title, ..)| title.to_owned())).chain(rows);
+    let shown = Vec::from_iter((0..N).filter(|at| columns[*at].is_shown));
+    let rows = std::iter::once(columns.each_ref().map(|it| it.title.to_owned())).chain(rows);
     let rows = rows.map(|row| shown.iter().map(|at| row[*at].clone()).collect());
-    let widths = Vec::from_iter(shown.iter().map(|at| columns[*at].1));
+    let widths = Vec::from_iter(shown.iter().map(|at| columns[*at].width));
     print_table(&widths, rows.collect());
 }
 
 fn print_offsets(id: &str, rows: &[OffsetRow<'_>], is_verbose: bool) {
     let columns = [
-        ("GROUP", Fit(15), true),
-        ("TOPIC", Fit(15), true),
-        ("PARTITION", Fixed(10), true),
-        ("CURRENT-OFFSET", Fixed(15), is_verbose),
-        ("LEADER-EPOCH", Fixed(15), is_verbose),
-        ("LOG-END-OFFSET", Fixed(15), is_verbose),
-        ("OFFSET-LAG", Fixed(if is_verbose { 15 } else { 0 }), true),
+        Column::new("GROUP", Fit(15)),
+        Column::new("TOPIC", Fit(15)),
+        Column::new("PARTITION", Fixed(10)),
+        Column::new("CURRENT-OFFSET", Fixed(15)).only_if(is_verbose),
+        Column::new("LEADER-EPOCH", Fixed(15)).only_if(is_verbose),
+        Column::new("LOG-END-OFFSET", Fixed(15)).only_if(is_verbose),
+        Column::new("OFFSET-LAG", Fixed(if is_verbose { 15 } else { 0 })),
     ];
     let rows = rows.iter().map(|row| {
         [
@@ -179,16 +199,16 @@ fn print_offsets(id: &str, rows: &[OffsetRow<'_>], is_verbose: bool) {
 fn print_members(streams: &StreamsGroup, is_verbose: bool) {
     let group = &streams.group;
     let columns = [
-        ("GROUP", Fit(15), true),
-        ("TARGET-ASSIGNMENT-EPOCH", Fixed(25), is_verbose),
+        Column::new("GROUP", Fit(15)),
+        Column::new("TARGET-ASSIGNMENT-EPOCH", Fixed(25)).only_if(is_verbose),
         // Kafka's tool has no space after this column of 15.
-        ("TOPOLOGY-EPOCH", Fixed(14), is_verbose),
-        ("MEMBER", Fit(15), true),
-        ("MEMBER-PROTOCOL", Fixed(15), is_verbose),
-        ("MEMBER-EPOCH", Fixed(15), is_verbose),
-        ("PROCESS", Fit(15), true),
-        ("CLIENT-ID", Fit(15), true),
-        ("ASSIGNMENTS", Fixed(0), true),
+        Column::new("TOPOLOGY-EPOCH", Fixed(14)).only_if(is_verbose),
+        Column::new("MEMBER", Fit(15)),
+        Column::new("MEMBER-PROTOCOL", Fixed(15)).only_if(is_verbose),
+        Column::new("MEMBER-EPOCH", Fixed(15)).only_if(is_verbose),
+        Column::new("PROCESS", Fit(15)),
+        Column::new("CLIENT-ID", Fit(15)),
+        Column::new("ASSIGNMENTS", Fixed(0)),
     ];
     let rows = group
         .members
@@ -201,7 +221,7 @@ fn print_members(streams: &StreamsGroup, is_verbose: bool) {
             }
             [
                 group.id.clone(),
-                cell(group.epochs.map(|(_, assignment_epoch)| assignment_epoch)),
+                cell(group.epochs.map(|it| it.target_assignment)),
                 cell(streams.topology_epoch),
                 member.id.clone(),
                 protocol(thread.is_classic).to_owned(),
@@ -240,21 +260,21 @@ fn print_state(group: &Group, coordinator: String, is_verbose: bool) {
         _ => {}
     }
     let columns = [
-        ("GROUP", Fit(15), true),
-        ("COORDINATOR (ID)", Fit(25), true),
-        ("ASSIGNOR", Fit(15), true),
-        ("STATE", Fixed(25), true),
-        ("GROUP-EPOCH", Fixed(15), is_verbose),
-        ("TARGET-ASSIGNMENT-EPOCH", Fixed(25), is_verbose),
-        ("#MEMBERS", Fixed(0), true),
+        Column::new("GROUP", Fit(15)),
+        Column::new("COORDINATOR (ID)", Fit(25)),
+        Column::new("ASSIGNOR", Fit(15)),
+        Column::new("STATE", Fixed(25)),
+        Column::new("GROUP-EPOCH", Fixed(15)).only_if(is_verbose),
+        Column::new("TARGET-ASSIGNMENT-EPOCH", Fixed(25)).only_if(is_verbose),
+        Column::new("#MEMBERS", Fixed(0)),
     ];
     let row = [
         id.clone(),
         coordinator,
         group.assignor.clone(),
         group.state.clone(),
-        cell(group.epochs.map(|(group_epoch, _)| group_epoch)),
-        cell(group.epochs.map(|(_, assignment_epoch)| assignment_epoch)),
+        cell(group.epochs.map(|it| it.group)),
+        cell(group.epochs.map(|it| it.target_assignment)),
         group.members.len().to_string(),
     ];
     print_columns(columns, [row]);

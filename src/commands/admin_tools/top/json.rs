@@ -91,9 +91,8 @@ fn group(sample: &Sample, name: &str, group: &Group, lag: &GroupLag) -> Value {
         Trend::Shrinking(rate) => (number(-rate), figure(total / Figure::exact(rate))),
     };
     let partitions = sample.lags(group);
-    let partitions = partitions.map(
-        |(topic, index, lag)| json!({ "topic": topic, "partition": index, "lag": figure(lag) }),
-    );
+    let partitions = partitions
+        .map(|it| json!({ "topic": it.topic, "partition": it.index, "lag": figure(it.lag) }));
     json!({
         "name": name,
         "type": kind,

@@ -99,18 +99,18 @@ fn group_lag(
 ) -> GroupLag {
     let total = sums.total(group, &|_| true).map(|it| it.records);
     let mut lags: Vec<_> = sample.committed_lags(group).collect();
-    lags.retain(|it| it.2.value().is_some());
+    lags.retain(|it| it.lag.value().is_some());
     history.add(group.read_at, total.and_then(Figure::value), lags.len());
     let mut trend = history.trend();
     // A lower bound can show that a group falls behind, but not that it keeps up.
     if total.and_then(Figure::complete).is_none() && !matches!(trend, Trend::Growing(_)) {
         trend = Trend::Unknown;
     }
-    let behind = lags.iter().filter(|(.., lag)| lag.value() > Some(0.0));
-    let furthest = behind.min_by(|a, b| a.2.descending(b.2));
+    let behind = lags.iter().filter(|it| it.lag.value() > Some(0.0));
+    let furthest = behind.min_by(|a, b| a.lag.descending(b.lag));
     GroupLag {
         total,
-        furthest_behind: furthest.map(|(topic, index, _)| ((*topic).to_owned(), *index)),
+        furthest_behind: furthest.map(|it| (it.topic.to_owned(), it.index)),
         trend,
         history,
     }

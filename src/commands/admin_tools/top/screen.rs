@@ -170,8 +170,15 @@ fn table_lines(table: &Table, first: usize, height: usize, columns: usize) -> Ve
 /// The widths of the columns of a table.
 struct Layout {
     name_width: usize,
-    /// The columns that fit, each with its index and its width.
-    columns: Vec<(usize, &'static Column, usize)>,
+    /// The columns that fit.
+    columns: Vec<ShownColumn>,
+}
+
+struct ShownColumn {
+    /// The position among all columns of the table.
+    index: usize,
+    column: &'static Column,
+    width: usize,
 }
 
 impl Layout {
@@ -186,7 +193,11 @@ impl Layout {
         let columns = table.columns.iter().enumerate().map(|(at, column)| {
             // The last column has free text, and gets what the names leave.
             let needed = if at == last { 0 } else { widest(at) };
-            (at, column, column.width.max(needed))
+            ShownColumn {
+                index: at,
+                column,
+                width: column.width.max(needed),
+            }
         });
         let mut columns: Vec<_> = columns.collect();
         let names = rows.iter().map(|row| width(&row.name));
@@ -195,26 +206,26 @@ impl Layout {
             .max()
             .unwrap_or(0);
         let wanted = longest.min(NAME_WIDTH_WANTED).min(total / 3);
-        let room = |columns: &[(usize, &Column, usize)]| {
-            total.saturating_sub(columns.iter().map(|(.., width)| width + GAP.len()).sum())
+        let room = |columns: &[ShownColumn]| {
+            total.saturating_sub(columns.iter().map(|it| it.width + GAP.len()).sum())
         };
         while room(&columns) < wanted {
-            let ranks = columns.iter().map(|(_, column, _)| column.rank);
+            let ranks = columns.iter().map(|it| it.column.rank);
             let Some(highest) = ranks.max().filter(|rank| *rank > 0) else {
                 break;
             };
-            columns.retain(|(_, column, _)| column.rank != highest);
+            columns.retain(|it| it.column.rank != highest);
         }
         if room(&columns) < wanted {
             // The figures matter more than their headings.
             columns
                 .iter_mut()
-                .for_each(|(at, _, width)| *width = widest(*at).max(1));
+                .for_each(|it| it.width = widest(it.index).max(1));
         }
         let room = room(&columns);
         let name_width = room.min(longest).max(wanted.min(4));
-        if let Some((at, _, width)) = columns.last_mut().filter(|(at, ..)| *at == last) {
-            *width = widest(*at).clamp(*width, *width + room.saturating_sub(name_width));
+        if let Some(it) = columns.last_mut().filter(|it| it.index == last) {
+            it.width = widest(last).clamp(it.width, it.width + room.saturating_sub(name_width));
         }
         Self {
             name_width,
@@ -225,8 +236,13 @@ impl Layout {
     /// `cell` returns the text for the index and the width of a column.
     fn line<'a>(&self, name: &str, cell: impl Fn(usize, usize) -> &'a str) -> String {
         let mut line = pad(name, self.name_width, Align::Left);
-        for (at, column, width) in &self.columns {
-            let text = cell(*at, *width);
+        for ShownColumn {
+            index,
+            column,
+            width,
+        } in &self.columns
+        {
+            let text = cell(*index, *width);
             let text = if text.contains(' ') {
                 without_end(text, *width)
             } else {

@@ -26,8 +26,8 @@ pub(super) fn dump_offset_index(
     let mut log = LogFile::open(&log_path, settings.batch_bytes_max)?;
     let mut index = Index::open(path, base_offset)?;
     let first = index.offset_entry(0)?;
-    // The second case is an active segment without batches, at which Kafka's tool fails.
-    if first.is_none() || (first == Some((base_offset, 0)) && log.end() == 0) {
+    // An active segment without batches has an index of zeros, at which Kafka's tool fails.
+    if first.is_none_or(|it| it.offset == base_offset && it.position == 0 && log.end() == 0) {
         return Ok(writeln!(out, "{} is empty.", path.display())?);
     }
     if settings.checks_sanity_only {
@@ -36,7 +36,8 @@ pub(super) fn dump_offset_index(
     }
     for number in 0.. {
         let entry = index.offset_entry(number)?;
-        let Some((offset, position)) = entry.filter(|it| number == 0 || it.0 != base_offset) else {
+        let entry = entry.filter(|it| number == 0 || it.offset != base_offset);
+        let Some(OffsetEntry { offset, position }) = entry else {
             break;
         };
         let Some(batch) = log.newest_batch_at(position)? else {
@@ -71,8 +72,8 @@ pub(super) fn dump_time_index(
     let mut previous = -1;
     for number in 0.. {
         let entry = times.time_entry(number)?;
-        let Some((timestamp, offset)) = entry.filter(|it| number == 0 || it.1 != base_offset)
-        else {
+        let entry = entry.filter(|it| number == 0 || it.offset != base_offset);
+        let Some(TimeEntry { timestamp, offset }) = entry else {
             break;
         };
         match search.batch_with(offset, &mut offsets, &mut log)? {
@@ -124,7 +125,10 @@ impl Search {
             *self = Self::default();
         }
         self.offset = offset;
-        while let Some((indexed, position)) = index.offset_entry(self.next_entry)?
+        while let Some(OffsetEntry {
+            offset: indexed,
+            position,
+        }) = index.offset_entry(self.next_entry)?
             && indexed > index.base_offset
             && indexed <= offset
         {
@@ -147,28 +151,39 @@ struct Index {
     base_offset: i64,
 }
 
+/// An entry of an offset index.
+#[derive(Clone, Copy)]
+struct OffsetEntry {
+    offset: i64,
+    position: u64,
+}
+
+/// An entry of a time index.
+#[derive(Clone, Copy)]
+struct TimeEntry {
+    timestamp: i64,
+    offset: i64,
+}
+
 impl Index {
     fn open(path: &Path, base_offset: i64) -> Result<Self, Failure> {
         let file = WindowedFile::open(path)?;
         Ok(Self { file, base_offset })
     }
 
-    /// The offset and the position in an entry of an offset index.
-    fn offset_entry(&mut self, number: u64) -> Result<Option<(i64, u64)>, Failure> {
+    fn offset_entry(&mut self, number: u64) -> Result<Option<OffsetEntry>, Failure> {
         let entry = self.file.array::<8>(number * OFFSET_ENTRY_BYTES)?;
-        Ok(entry.map(|[a, b, c, d, position @ ..]| {
-            (
-                self.offset([a, b, c, d]),
-                u32::from_be_bytes(position).into(),
-            )
+        Ok(entry.map(|[a, b, c, d, position @ ..]| OffsetEntry {
+            offset: self.offset([a, b, c, d]),
+            position: u32::from_be_bytes(position).into(),
         }))
     }
 
-    /// The timestamp and the offset in an entry of a time index.
-    fn time_entry(&mut self, number: u64) -> Result<Option<(i64, i64)>, Failure> {
+    fn time_entry(&mut self, number: u64) -> Result<Option<TimeEntry>, Failure> {
         let entry = self.file.array::<12>(number * TIME_ENTRY_BYTES)?;
-        Ok(entry.map(|[timestamp @ .., a, b, c, d]| {
-            (i64::from_be_bytes(timestamp), self.offset([a, b, c, d]))
+        Ok(entry.map(|[timestamp @ .., a, b, c, d]| TimeEntry {
+            timestamp: i64::from_be_bytes(timestamp),
+            offset: self.offset([a, b, c, d]),
         }))
     }
 
@@ -183,7 +198,7 @@ impl Index {
         let path = self.absolute_path();
         let base = self.base_offset;
         match self.offset_entry(last)? {
-            Some((offset, _)) if offset < base => Err(corrupt_index(format!(
+            Some(OffsetEntry { offset, .. }) if offset < base => Err(corrupt_index(format!(
                 "Corrupt index found, index file {path} has non-zero size but the last offset is \
                  {offset} which is less than the base offset {base}"
             ))),
@@ -203,8 +218,10 @@ impl Index {
             ))
         };
         match self.time_entry(0)?.zip(self.time_entry(last)?) {
-            Some(((first, _), (last, _))) if last < first => Err(below("timestamp", last, first)),
-            Some((_, (_, offset))) if offset < base => Err(below("offset", offset, base)),
+            Some((first, last)) if last.timestamp < first.timestamp => {
+                Err(below("timestamp", last.timestamp, first.timestamp))
+            }
+            Some((_, last)) if last.offset < base => Err(below("offset", last.offset, base)),
             Some(_) | None => self.check_size("Time index", TIME_ENTRY_BYTES),
         }
     }

@@ -136,13 +136,13 @@ pub(super) async fn describe(ctx: &Context, Named { id }: Named) -> Answer {
 
 fn partitions(ctx: &Context, sample: &Sample, id: &str) -> Value {
     let mut lags = HashMap::new();
-    for (topic, index, lag) in sample
+    for partition in sample
         .groups
         .get(id)
         .into_iter()
         .flat_map(|it| sample.lags(it))
     {
-        lags.insert((topic, index), lag.complete());
+        lags.insert((partition.topic, partition.index), partition.lag.complete());
     }
     let mut rows = Vec::new();
     for (topic, positions) in topics_of(ctx, sample, id) {

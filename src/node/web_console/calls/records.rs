@@ -15,7 +15,7 @@ use crate::failure::{Answer, Failure};
 use crate::values::{Exact, Type};
 use barnabas_client::{EARLIEST, LATEST};
 use barnabas_os::clock;
-use barnabas_record_text::filter::{Filter, Needle};
+use barnabas_record_text::filter::{Filter, Needle, WantedField};
 use barnabas_record_text::scalar::Scalar;
 use barnabas_schemas::schema::Purpose;
 
@@ -234,7 +234,10 @@ pub(super) async fn read(ctx: &Context, call: Read) -> Answer {
     }
     let filter = Filter {
         key: call.filter.key,
-        field: call.filter.field.map(|it| (it, call.filter.field_value)),
+        field: call.filter.field.map(|path| WantedField {
+            path,
+            value: call.filter.field_value,
+        }),
         text: call.filter.text.as_deref().map(Needle::new),
         header: call.filter.header,
         header_value: call.filter.header_value.as_deref().map(Needle::new),

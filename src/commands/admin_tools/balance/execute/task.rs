@@ -205,7 +205,7 @@ mod tests {
     use barnabas_os::clock;
 
     /// The move of 1,000 bytes from the brokers 1,2 to 3,2, and the partition before it.
-    fn moving() -> (Task, Seen, BTreeSet<i32>) {
+    fn moving() -> (Task, Seen) {
         let layout = layout("...", &[("t", 1000, &[1, 2])]);
         let change = Change {
             partition: 0,
@@ -217,12 +217,17 @@ mod tests {
             isr: vec![1, 2],
             ..Seen::default()
         };
-        (Task::new(&layout, &change), seen, [1, 2, 3].into())
+        (Task::new(&layout, &change), seen)
+    }
+
+    fn all_brokers() -> BTreeSet<i32> {
+        [1, 2, 3].into()
     }
 
     #[test]
     fn a_move_is_started_awaited_and_followed_by_an_election() {
-        let (mut task, mut seen, live) = moving();
+        let (mut task, mut seen) = moving();
+        let live = all_brokers();
         let now = clock::now();
         assert_eq!(task.next_step(Some(&seen), &[1, 2].into(), now), Step::Wait);
         let mut step = |seen: &Seen| task.next_step(Some(seen), &live, now);
@@ -243,7 +248,8 @@ mod tests {
 
     #[test]
     fn a_cancelled_move_is_not_started_again() {
-        let (mut task, seen, live) = moving();
+        let (mut task, seen) = moving();
+        let live = all_brokers();
         let now = clock::now();
         task.is_started = true;
         assert_eq!(task.next_step(Some(&seen), &live, now), Step::Wait);
@@ -255,7 +261,8 @@ mod tests {
 
     #[test]
     fn a_new_topic_of_the_same_name_is_left_alone() {
-        let (mut task, mut seen, live) = moving();
+        let (mut task, mut seen) = moving();
+        let live = all_brokers();
         seen.topic_id = Uuid::from_u128(7);
         assert_eq!(
             task.next_step(Some(&seen), &live, clock::now()),
@@ -266,7 +273,8 @@ mod tests {
 
     #[test]
     fn a_copy_that_falls_behind_is_no_progress() {
-        let (mut task, mut seen, live) = moving();
+        let (mut task, mut seen) = moving();
+        let live = all_brokers();
         let start = clock::now();
         let sizes = [(1000.0, 0.0), (1100.0, 400.0), (2100.0, 900.0)];
         let advanced = (0..).zip(sizes).map(|(second, (leader, copy))| {

@@ -12,8 +12,15 @@ use super::task::{Key, Task};
 use barnabas_admin::configs::ResourceType;
 use barnabas_base::units::short_bytes;
 
-/// The partitions and brokers that this command has in the two lists of a topic.
-type Lists = [BTreeSet<(i32, i32)>; 2];
+/// An entry of a topic's list of throttled replicas.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct Replica {
+    partition: i32,
+    broker: i32,
+}
+
+/// The entries that this command has added to a topic's throttled leaders and throttled followers.
+type Lists = [BTreeSet<Replica>; 2];
 
 #[derive(Default)]
 pub(super) struct Throttles {
@@ -56,7 +63,7 @@ impl Throttles {
     /// Whether this command has throttled a partition.
     pub(super) fn covers(&self, (topic, index): &Key) -> bool {
         let mut entries = self.lists.get(topic).into_iter().flatten().flatten();
-        entries.any(|(partition, _)| partition == index)
+        entries.any(|it| it.partition == *index)
     }
 
     /// Throttles the copies of these tasks, and lifts the throttles of the partitions that have
@@ -74,7 +81,10 @@ impl Throttles {
             let (topic, index) = &task.key;
             let lists = wanted.entry(topic.clone()).or_default();
             for (list, ids) in lists.iter_mut().zip([&task.holders, &task.receivers]) {
-                list.extend(ids.iter().map(|id| (*index, *id)));
+                list.extend(ids.iter().map(|id| Replica {
+                    partition: *index,
+                    broker: *id,
+                }));
                 brokers.extend(ids);
             }
         }
@@ -121,7 +131,7 @@ impl Throttles {
         let mut kept = self.lists.clone();
         for (topic, lists) in &mut kept {
             for list in lists {
-                list.retain(|(index, _)| is_kept(&(topic.clone(), *index)));
+                list.retain(|it| is_kept(&(topic.clone(), it.partition)));
             }
         }
         kept
@@ -199,14 +209,14 @@ async fn write_rates(
 }
 
 /// The value of a list with the entries of other clients and with `own`; `None` if it is empty.
-fn merge(present: Option<&str>, own: &BTreeSet<(i32, i32)>) -> Option<String> {
+fn merge(present: Option<&str>, own: &BTreeSet<Replica>) -> Option<String> {
     let foreign = entries(present).filter(|it| own_entry(it).is_none());
     let mut list: Vec<String> = foreign.map(str::to_owned).collect();
     // The wildcard covers all replicas, and is valid only alone.
     if list != ["*"] {
         list.extend(
             own.iter()
-                .map(|(partition, broker)| format!("0{partition}:{broker}")),
+                .map(|Replica { partition, broker }| format!("0{partition}:{broker}")),
         );
     }
     (!list.is_empty()).then(|| list.join(","))
@@ -217,9 +227,12 @@ fn entries(list: Option<&str>) -> impl Iterator<Item = &str> {
     entries.filter(|it| !it.is_empty())
 }
 
-fn own_entry(entry: &str) -> Option<(i32, i32)> {
+fn own_entry(entry: &str) -> Option<Replica> {
     let (partition, broker) = entry.split_once(':').filter(|(it, _)| is_marked(it))?;
-    Some((partition.parse().ok()?, broker.parse().ok()?))
+    Some(Replica {
+        partition: partition.parse().ok()?,
+        broker: broker.parse().ok()?,
+    })
 }
 
 fn is_marked(number: &str) -> bool {
@@ -232,7 +245,8 @@ mod tests {
 
     #[test]
     fn a_list_keeps_the_entries_of_other_clients() {
-        let own = [(0, 4), (12, 1)].into();
+        let own = [(0, 4), (12, 1)].map(|(partition, broker)| Replica { partition, broker });
+        let own = own.into();
         let none = BTreeSet::new();
         let cases = [
             (None, &own, Some("00:4,012:1")),
