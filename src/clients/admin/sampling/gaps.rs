@@ -24,7 +24,10 @@ impl Gaps {
         if code == ErrorCode::ClusterAuthorizationFailed {
             let reason = "no permission Describe on the cluster: bytes and reassignments unknown";
             self.0.entry(reason.to_owned()).or_default();
-        } else if code.name().ends_with("AUTHORIZATION_FAILED") {
+        } else if matches!(
+            code,
+            ErrorCode::TopicAuthorizationFailed | ErrorCode::GroupAuthorizationFailed
+        ) {
             self.add(
                 &format!("{unknown} unknown, no permission {permission}"),
                 name,
