@@ -116,7 +116,8 @@ impl<T: Transport> Admin<T> {
         let mut retries = self.retries();
         loop {
             let sent = self.transport.send(target, request, newest).await;
-            // A certain broker that the cluster does not list is a mistake of the caller.
+            // A request to a broker id that the cluster does not list is a mistake, and is not
+            // retried.
             let is_known = !matches!(sent, Err(ClientError::UnknownBroker { .. }));
             if !(is_known && may_pass(role, sent.as_ref().map(code_of)) && wait(&mut retries).await)
             {

@@ -68,7 +68,8 @@ pub(crate) fn in_order<K: Eq + Hash, T: Clone>(
         .collect()
 }
 
-/// Gives the requested partitions that have no result the error of the whole response, if any.
+/// Adds an error for each requested partition that the response omits. That is the error of the
+/// whole response, if it has one.
 pub(crate) fn complete<'a, T>(
     mut results: Results<T>,
     requested: impl Iterator<Item = &'a Partition>,

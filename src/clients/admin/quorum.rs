@@ -115,8 +115,11 @@ impl<T: Transport> Admin<T> {
         check(response.error_code, response.error_message.as_deref())
     }
 
-    /// An election during a change makes a broker or this client repeat the request, which is then refused.
-    /// Only the voters before and after it show its success. Returns `None` if they cannot be described.
+    /// Whether a replica is a voter; `None` if the quorum cannot be described.
+    ///
+    /// An election during a change of the voters makes a broker or this client repeat the request,
+    /// and the repetition is refused. Only the voters before and after the change then show that it
+    /// has succeeded.
     async fn is_voter(&mut self, id: i32, directory: Uuid) -> Result<Option<bool>, ClientError> {
         match separate(self.describe_quorum().await)? {
             Ok(quorum) => Ok(Some(

@@ -97,7 +97,8 @@ impl<T: Transport> Admin<T> {
             .collect())
     }
 
-    /// The same, with what the leader says about transactions.
+    /// Like [`Self::fetch_at`], but with an isolation level, and with the information about
+    /// transactions that the leader returns.
     pub async fn fetch_isolated_at(
         &mut self,
         leader: Target,

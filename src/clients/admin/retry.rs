@@ -7,8 +7,9 @@ use barnabas_protocol::error::ErrorCode;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Attempts {
     Repeated,
-    /// For a caller that looks at the cluster after each failure, and decides anew. Its changes go
-    /// through the broker that it looks at, which so shows them at once.
+    /// No retries. This is for a caller that reads the state of the cluster after each failure, and
+    /// decides anew. Its changes go through the broker from which it reads, so it sees them at
+    /// once.
     Single,
 }
 

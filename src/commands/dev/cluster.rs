@@ -305,8 +305,9 @@ impl Cluster {
     pub(super) async fn stop_node(&self, id: NodeId, mode: StopMode) -> Result<(), Fault> {
         let node = self.node(id)?;
         info!(node = id.0, ?mode, "a test stops a node");
-        // A successor with too few replicas in sync cannot raise its high watermark. Without this,
-        // the time since the last append would decide which records it serves.
+        // The followers first get the current high watermarks. A new leader with too few replicas
+        // in sync cannot raise its own, so the records that it serves would otherwise depend on
+        // timing.
         drop(self.share_high_watermarks().await);
         match mode {
             StopMode::Orderly => node.stop().await,
@@ -388,7 +389,7 @@ impl Cluster {
         }
     }
 
-    /// The file may have changed since the start.
+    /// Checks the file of declared resources again, since it may have changed since the start.
     fn check_resources(&self) -> Result<(), Fault> {
         let config = self.configs.values().find(|it| it.roles.broker);
         let Some(config) = config.filter(|it| !it.declared_resources_file.is_empty()) else {

@@ -19,7 +19,8 @@ use barnabas_protocol::subscription::{self, Assignment, NamedPartitions};
 pub(super) struct Group {
     id: Arc<str>,
     pub(super) state: Arc<str>,
-    /// Each with the partitions in which it needs a position. A share group has none.
+    /// Each member with the partitions in which it needs a position to read from. The members of a
+    /// share group need none.
     pub(super) members: Vec<(GroupMember, Vec<PartitionId>)>,
     /// The topics that must be part of the assignment if they exist.
     pub(super) subscribed: BTreeSet<Arc<str>>,

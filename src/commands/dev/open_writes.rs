@@ -58,7 +58,7 @@ impl Cluster {
         Ok(())
     }
 
-    /// The transactional id and the time of the beginning of each.
+    /// The transactional id and the start time of each open transaction.
     async fn open_transactions(&self) -> Result<BTreeSet<(Arc<str>, i64)>, Pending> {
         let mut listed = Vec::new();
         for node in self.running_brokers() {
@@ -74,7 +74,8 @@ impl Cluster {
             .collect())
     }
 
-    /// The limit is for a write that itself waits for the reset.
+    /// Waits for the writes that are under way. The wait has a limit, because a write may itself be
+    /// waiting for the end of the reset.
     async fn wait_for_writes(&self) {
         let journal = &self.requests.journal;
         let deadline = clock::now() + GRACE;

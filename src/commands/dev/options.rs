@@ -98,7 +98,9 @@ impl NodeOptions<'_> {
             protocols.replace(",,", ","),
         ));
         if authorizer::is_built_in(given("authorizer.class.name")) {
-            // The nodes do not log in at each other. With this user, another class would be ignored.
+            // The nodes connect to each other without a login, so the anonymous user must be a
+            // super user. That is done only for a built-in authorizer, since a start would ignore
+            // another class then.
             let users = format!("{};User:ANONYMOUS", given("super.users"));
             fixed.push(("super.users", users.trim_start_matches(';').to_owned()));
         }
@@ -242,7 +244,8 @@ fn defaults(brokers: usize) -> [(&'static str, String); 14] {
     .map(|(name, value)| (name, value.to_string()))
 }
 
-/// As in the image, such a variable sets nothing. Only an empty algorithm has a meaning.
+/// Whether a setting comes from an empty variable. As in the image, that sets nothing, except that
+/// an empty algorithm turns off the verification of host names.
 fn is_empty_variable(setting: &Setting) -> bool {
     matches!(setting.origin, Origin::Variable(_))
         && setting.value.is_empty()

@@ -21,7 +21,8 @@ use barnabas_coordinator::group::requests::{FetchOffsets, RequestedTopic};
 use barnabas_metadata::image::MetadataImage;
 use barnabas_replica::partition::Partition;
 
-/// Shorter than any check may take, so that a failed wait names the store.
+/// How long a check waits for records from the remote store. It is below the time limit of any
+/// check, so that the failure of a wait names the store as its cause.
 const DOWNLOAD_WAIT: Duration = Duration::from_secs(1);
 
 /// A value for each partition, which a new topic of the same name does not inherit.
@@ -189,7 +190,8 @@ impl Consumed {
             .with("partitions", json!(lags)))
     }
 
-    /// A partition without a leader does not keep the ends of the others from being noted.
+    /// Stores the last stable offset of each partition that has none yet. A partition without a
+    /// leader fails the call, but the offsets of the others are still stored.
     async fn note_ends(&self, cluster: &Cluster, all: &[LedPartition]) -> Result<(), Pending> {
         let is_new = |it: &&LedPartition| !self.ends.lock().contains_key(&it.key());
         let new: Vec<_> = all.iter().filter(is_new).collect();

@@ -132,8 +132,9 @@ impl RunningBroker {
         Ok(())
     }
 
-    /// A description has the partitions that still lack their marker. A stalled marker delays the
-    /// update of this list.
+    /// Whether a prepared transaction can be expected to complete. Its description lists the
+    /// partitions that still lack their marker, and one stalled marker delays the update of that
+    /// list.
     fn makes_progress(&self, prepared: &Transaction) -> bool {
         let outcomes = Vec::from_iter(prepared.partitions().map(|it| self.outcome_in(&it)));
         !outcomes.contains(&AppendOutcome::Stalled)

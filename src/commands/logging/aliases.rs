@@ -30,8 +30,8 @@ const ALIASES: &[(&str, &str)] = &[
     ("server::metrics", "http"),
 ];
 
-/// Returns an entry of a filter, such as `barnabas::replica::fetcher=debug`, and the same entry for
-/// each module that now has the messages of its module.
+/// Returns an entry of a filter, such as `barnabas::replica::fetcher=debug`, and a copy of it for
+/// the present name of each logger that it used to select.
 pub(super) fn with_aliases(entry: &str) -> impl Iterator<Item = String> {
     let (module, level) = entry.split_at(entry.find('=').unwrap_or(entry.len()));
     let path = module.strip_prefix("barnabas::");

@@ -193,7 +193,8 @@ fn complete_filter(given: &str) -> (String, Vec<&str>) {
     (entries.join(","), ignored)
 }
 
-/// Any text would be taken as a module, so that a misspelled entry would turn off all others.
+/// Whether an entry of the filter names one of our loggers. The parser accepts any text as a
+/// module, so a misspelled level would otherwise turn off all other loggers.
 fn names_a_module(entry: &str) -> bool {
     let path = entry.split('=').next().unwrap_or_default();
     let is_name = |name: &str| {

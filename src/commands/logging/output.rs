@@ -113,7 +113,8 @@ impl NodeOutput {
         }
     }
 
-    /// Only the first of the dropped lines waits.
+    /// Writes a line to standard error, or drops it if nobody reads. Only the first line waits for
+    /// a reader; the following ones are dropped at once.
     fn write_or_drop(&self, line: &Line) {
         let mut dropped = self.0.dropped.lock();
         let write = |line: &Line, limit_ms| {
@@ -133,7 +134,8 @@ impl NodeOutput {
 
 impl<S: Subscriber> Layer<S> for NodeOutput {
     fn on_event(&self, event: &Event<'_>, _: Context<'_, S>) {
-        // A job that outlasts a crash finds the tasks of its node gone, which is no error.
+        // After `barnabas dev` has crashed a node, its blocking jobs may still run and fail. These
+        // are no real errors, so only panics are logged.
         if node_threads::has_crashed() && !std::thread::panicking() {
             return;
         }

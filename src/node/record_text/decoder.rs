@@ -10,7 +10,7 @@ use barnabas_metadata::names::{
 use barnabas_schemas::framing::SchemaId;
 use barnabas_schemas::schema::Purpose;
 
-/// Few bytes can decode to a hundred times as much text.
+/// The largest key or value that is decoded with a schema. Its text can be a hundred times as long.
 const DECODED_BYTES_MAX: usize = 8 << 20;
 
 /// What the bytes of a key or a value stand for.
@@ -21,7 +21,7 @@ pub enum Meaning {
     /// The JSON of a coordinator's record.
     Internal(String),
     Schema(SchemaId, Decoded),
-    /// With a clause that says why.
+    /// Bytes that cannot be decoded, with the schema that they name, if any, and the reason.
     Undecoded(Option<SchemaId>, String),
 }
 
@@ -63,7 +63,7 @@ impl Decoder {
         }
     }
 
-    /// Fails with the schemas that must be loaded first.
+    /// Decodes the key and the value. The error lists the schemas that must be loaded first.
     pub fn decode(&self, record: &RecordView<'_>) -> Result<[Meaning; 2], Vec<SchemaId>> {
         if let Some((decode, key)) = self.internal.zip(record.key)
             && let Ok(Some((key, value))) = decode(key, record.value)
@@ -117,7 +117,8 @@ impl Decoder {
             .has_loaded(id)
             .then(|| match schemas.decode(id, &payload, self.purpose) {
                 Ok(decoded) => Meaning::Schema(id, decoded),
-                // Most numbers of this size begin with a zero byte too.
+                // A value of eight bytes may just be a small 64-bit number, which begins with a
+                // zero byte too.
                 Err(_) if data.len() == size_of::<i64>() && !schemas.is_unusable(id) => {
                     Meaning::Stored
                 }

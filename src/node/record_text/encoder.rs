@@ -26,7 +26,7 @@ pub enum Encoder {
 }
 
 impl SchemaChoice {
-    /// Also returns the id.
+    /// Loads the schema from the registry, and returns it with its id.
     pub async fn load(&self, get: Get<'_, '_>) -> Found<(i32, Schema)> {
         let (path, id) = match self {
             Self::Id(id) => (format!("/schemas/ids/{id}"), Some(*id)),
@@ -78,7 +78,7 @@ impl Encoder {
         }))
     }
 
-    /// An error is the predicate of a sentence about the text.
+    /// Encodes a key or a value. The caller puts a subject before an error, such as "is not UTF-8".
     pub fn encode(&self, text: &[u8]) -> Result<Vec<u8>, String> {
         let text = str::from_utf8(text).map_err(|_| "is not UTF-8")?;
         match self {

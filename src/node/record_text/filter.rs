@@ -33,7 +33,8 @@ pub struct WantedField {
     pub value: Option<String>,
 }
 
-/// A text as it is typed, as JSON escapes it, and without the space that indented JSON has after a name.
+/// A text to search for, in all spellings in which a record may have it: as it is typed, with the
+/// escapes of JSON, and without the space that indented JSON has after a name.
 pub struct Needle(Vec<Finder<'static>>);
 
 impl Needle {
@@ -74,7 +75,8 @@ impl Filter {
             && (!needs_header || record.headers().any(is_wanted_header))
     }
 
-    /// Checks the others. Fails with a clause if the record might match but cannot be read.
+    /// Checks the conditions that need the decoded key and value. Fails with the reason if the
+    /// record might match but cannot be read.
     pub fn matches(
         &self,
         record: &RecordView<'_>,

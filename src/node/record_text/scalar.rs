@@ -67,7 +67,8 @@ impl Scalar {
         })
     }
 
-    /// An error is the predicate of a sentence about the text.
+    /// Encodes a key or a value. The caller puts a subject before an error, such as "must be of the
+    /// type Long".
     pub fn encode(self, text: &str) -> Result<Vec<u8>, String> {
         fn parsed<T: FromStr, B: Into<Vec<u8>>>(
             text: &str,

@@ -21,7 +21,7 @@ pub struct Scan<'a> {
     pub times: Option<[i64; 2]>,
     /// Why a record that might match could not be read.
     pub unreadable: Option<String>,
-    /// The schemas for lack of which it has stopped.
+    /// The schemas that must be loaded before the scan can continue.
     pub missing: Option<Vec<SchemaId>>,
 }
 

@@ -93,7 +93,8 @@ impl Schemas {
         result
     }
 
-    /// Fails with a clause.
+    /// Decodes data with a schema that [`Self::load`] has loaded. The error says why that is not
+    /// possible.
     pub fn decode(&self, id: SchemaId, data: &[u8], purpose: Purpose) -> Result<Decoded, String> {
         match self.loaded.get(&id) {
             Some(Some(Ok(schema))) => match schema.decode_named(data, purpose) {

@@ -6,7 +6,8 @@
 
 use std::cell::Cell;
 
-/// The most characters for one event, without white space and lines of comments.
+/// The most characters that the YAML parser may read to produce one event. White space and comment
+/// lines do not count.
 pub(super) const CHARS_MAX: usize = 64 << 10;
 
 /// The number of characters that the parser has read for its next event.

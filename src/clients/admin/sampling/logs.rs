@@ -58,7 +58,8 @@ impl Query for LogsQuery {
         } else {
             separate(client.describe_log_dirs(Target::Any, None).await)?
         };
-        // The starts come last, so that they reveal each deletion that has reduced the sizes.
+        // The start offsets are read last, so that they show each deletion that has reduced the
+        // sizes.
         let starts = client
             .list_offsets_at(Target::Any, &self.partitions, EARLIEST)
             .await?;

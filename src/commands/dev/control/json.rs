@@ -33,7 +33,8 @@ impl<S: Sync, T: DeserializeOwned> FromRequest<S> for Json<T> {
             Some(value) => is_json_type(value.as_bytes()),
             None => request.body().is_end_stream(),
         };
-        // A form of a web page cannot send this type.
+        // A form cannot send this content type, so a foreign web page cannot call the API through
+        // one.
         if !is_json {
             return Err(ApiError::new(
                 StatusCode::UNSUPPORTED_MEDIA_TYPE,

@@ -22,7 +22,8 @@ use barnabas_os::clock;
 
 const TIMEOUT_MS_DEFAULT: u64 = 30_000;
 const TIMEOUT_MS_MAX: u64 = 600_000;
-/// Half of the connections of the server, so that other calls get one.
+/// The most waits at a time. It is half of the connections of the server, so that other calls still
+/// get a connection.
 const WAITS_MAX: usize = 32;
 
 static WAITS: Semaphore = Semaphore::const_new(WAITS_MAX);

@@ -105,8 +105,8 @@ async fn check(
     }
 }
 
-/// Asks with a field of ApiVersions. DescribeQuorum needs a permission, and without a quorum a broker
-/// holds it for a minute.
+/// Asks whether the node has a quorum, with a tagged field of ApiVersions. DescribeQuorum would
+/// need a permission, and a broker without a quorum would delay its response for a minute.
 async fn check_quorum(node: &mut Connection) -> Result<Option<Unchecked>, Unhealthy> {
     let request =
         api_versions_request().with_unknown_tagged_field(tags::HAS_QUORUM, Default::default());

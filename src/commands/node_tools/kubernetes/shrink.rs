@@ -56,8 +56,10 @@ pub(super) async fn check(
         }
         reasons.extend(answer.lines);
     }
-    // The hook also runs before the rollback of a broken cluster, and in Argo CD before the first start.
-    // The name reveals a pod that was added by hand. That it does not resolve proves nothing by itself.
+    // No node has answered. That alone must not fail the hook, which also runs before the rollback
+    // of a broken cluster, and in Argo CD before the first start. It succeeds if the chart has
+    // installed no more pods than will remain, and the host name of the next pod does not resolve.
+    // The second condition catches a pod that was added by hand.
     if installed_pods(installed)? <= *pods && net::resolve(&host(*pods), *port).await.is_err() {
         return Ok(());
     }

@@ -18,12 +18,13 @@ pub(super) const PROBE_TIMEOUT: Duration = Duration::from_secs(2);
 const WATCH_MS_MAX: i64 = 60_000;
 const WATCH_STEP: Duration = Duration::from_secs(1);
 
-/// Fails only on proof, since a restore after a disaster must not depend on what has taken the
-/// cluster's address since.
+/// Fails if there is proof that the former cluster still runs. A suspicion is not enough: after a
+/// disaster, another program may have its address, and that must not prevent the restore.
 pub(super) async fn check_stopped(source: &Source<'_>, writer: &Writer) -> Result<(), String> {
     let proof = match is_running(&source.config, writer).await {
         Ok(true) => format!("at {}:{}", writer.host, writer.port),
-        // In another network, the same address may belong to a new node.
+        // The address alone cannot show that the cluster has stopped, because in another network it
+        // may belong to a new node. So the store is also watched for a new cut.
         _ if saves_another_cut(source).await => "and has just saved a cut".to_owned(),
         Ok(false) => return Ok(()),
         Err(why) => {
@@ -39,7 +40,8 @@ pub(super) async fn check_stopped(source: &Source<'_>, writer: &Writer) -> Resul
     ))
 }
 
-/// Waits for the next cut only if a busy cluster wrote one moments ago.
+/// Whether a new cut appears in the store. This waits for one only if the last cut is so recent
+/// that a running cluster would save the next one soon.
 async fn saves_another_cut(source: &Source<'_>) -> bool {
     let catalog = &source.catalog;
     let interval_ms = source.config.backup_interval_ms.into();
@@ -60,8 +62,8 @@ async fn saves_another_cut(source: &Source<'_>) -> bool {
     }
 }
 
-/// Fails if there is no proof either way. The address may belong to another program by now, so this
-/// sends no password.
+/// Whether the process that has saved the cut still runs at its address. Fails if there is no proof
+/// either way. The address may belong to another program by now, so this sends no password.
 async fn is_running(config: &BrokerConfig, writer: &Writer) -> Result<bool, String> {
     if writer.port == 0 {
         return Ok(false);

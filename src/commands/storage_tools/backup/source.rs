@@ -1,4 +1,5 @@
-//! Opens the backup, chooses a cut, and finds an older one if that is not whole.
+//! Opens the backup, and chooses a cut. If objects of that cut are missing or damaged, it searches
+//! for an older cut that is intact.
 
 use std::sync::Arc;
 
@@ -17,13 +18,14 @@ use barnabas_os::clock;
 use barnabas_tiered_storage::objects::Objects;
 use barnabas_tiered_storage::store;
 
-/// A plan downloads a backup up to this size, and compares only names and sizes of a larger one.
+/// Without `--execute`, a backup up to this size is downloaded to check it. Of a larger one, only
+/// the names and sizes of its objects are checked.
 const PLAN_BYTES_MAX: i64 = 1 << 30;
 const CUTS_FOR_A_LINE: u32 = 200;
 
 pub(super) struct Source<'a> {
     args: &'a SourceArgs,
-    /// The only topic of interest.
+    /// The topic of `--topic`, or `None` for the whole cluster.
     topic: Option<&'a str>,
     pub(super) config: BrokerConfig,
     pub(super) store: String,
@@ -58,7 +60,8 @@ impl<'a> Source<'a> {
             .choices(self.args.at, self.args.allow_incomplete)
     }
 
-    /// The best cut, if all its objects exist. An older one is never taken in silence.
+    /// Returns the newest cut that the arguments allow. If it lacks objects, this fails and
+    /// suggests an older cut, because the operator has to accept the loss of the later records.
     pub(super) async fn choose(&mut self) -> Result<Cut, String> {
         for (count, name) in (1..).zip(self.choices()) {
             if count % CUTS_FOR_A_LINE == 0 {
@@ -124,7 +127,7 @@ impl<'a> Source<'a> {
             .await
     }
 
-    /// Downloads a small backup. Returns whether it has.
+    /// Downloads and checks the objects of a cut if they are small. Returns whether it did.
     pub(super) async fn read_if_small(&self, cut: &Cut) -> Result<bool, Fault> {
         let selection = Selection::new(cut, self.topic);
         let (nowhere, _) = mpsc::channel(1);
@@ -160,7 +163,8 @@ impl<'a> Source<'a> {
         ))
     }
 
-    /// The message for a fault of a cut. After a loss, it offers the last cut that is whole.
+    /// Returns the message for a fault of a cut. If an object is missing or damaged, the message
+    /// suggests the last cut that is intact.
     pub(super) async fn explain(&mut self, fault: Fault, failed: CutName) -> String {
         if !fault.is_loss() {
             return fault.to_string();
@@ -171,7 +175,8 @@ impl<'a> Source<'a> {
         );
         let mut last = fault;
         for name in self.choices().into_iter().filter(|it| *it < failed) {
-            // The other cuts with this object then fail without a download.
+            // Without the lost object in the catalog, other cuts that need it fail before any
+            // download.
             if let Some(key) = last.lost_object() {
                 self.catalog.sizes.remove(key);
             }

@@ -191,7 +191,8 @@ impl<'a> NewLogs<'a> {
         Ok((new, own))
     }
 
-    /// The cut with which an earlier command has begun this restore. Fails if the name is taken otherwise.
+    /// Returns the cut from which an interrupted run of this command has begun to restore the
+    /// topic. Fails if the existing topic has another origin.
     async fn begun_from(&mut self, cuts: &[CutName], topic: &str) -> Result<CutName, String> {
         let resource = [Resource::topic(self.name)];
         let entries = self.admin.describe_configs(&resource, Keys::All).await;
@@ -316,7 +317,7 @@ impl<'a> NewLogs<'a> {
             if !retries.wait().await {
                 break;
             }
-            // The next attempt meets a failure that lasts.
+            // If this failure lasts, the next attempt runs into it too and reports it.
             let _ = self.find_leaders().await;
         }
         Err(Failure::Cluster(format!(

@@ -44,7 +44,7 @@ pub(super) fn losses(chosen: &MetadataImage, dirs: &BTreeMap<PathBuf, NodeId>) -
         for (index, partition) in &topic.partitions {
             let name = TopicPartition::new(topic.name.clone(), *index);
             let end_at = |node: &NodeId| Some((*ends.get(&(name.clone(), *node))?, *node));
-            // Any replica that the copy takes for complete may be elected.
+            // The controller may elect any replica in the ISR or the ELR of the chosen metadata.
             let candidates = partition.isr.iter().chain(&partition.elr);
             let longest = partition.replicas.iter().filter_map(end_at).max();
             if let (Some((shorter, leader)), Some((longer, holder))) =

@@ -1,8 +1,10 @@
 //! Decides which unlisted segments belong to the log of a partition, and where that log starts.
 //!
-//! A restored cluster uses the leader epochs of its original again, so equal epochs do not prove equal
-//! records here. Where the log can be read, a batch of the segment is compared with it. A segment that
-//! reaches beyond the log needs a rebuilt quorum, whose leaders can never write its epochs.
+//! A restored cluster uses the same leader epochs as its original did, so equal epochs do not prove
+//! that a segment and a log have equal records. Where the log can be read, the last batch that both
+//! should have is compared instead. A segment that ends beyond the log can be adopted only after a
+//! rebuild of the quorum: that raises all leader epochs, so that no leader can write new records
+//! with the epochs of the segment.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
@@ -28,17 +30,19 @@ pub(super) struct Adoption {
     pub(super) partition: TopicIdPartitionEntry,
     pub(super) log: LogBounds,
     pub(super) segments: Vec<RemoteSegment>,
-    /// The listed segments beyond the log, as after an adoption that was interrupted.
+    /// The segments that are already listed but end beyond the log, as after an interrupted
+    /// adoption.
     pub(super) awaited: Vec<RemoteSegment>,
-    /// The segments, listed or not, at whose offsets the log has other records.
+    /// The number of segments, listed or not, at whose offsets the log has other records.
     pub(super) replaced: usize,
-    /// The unlisted ones of these that certainly hold no record of the log.
+    /// Those of the replaced segments that are unlisted, and certainly hold no record of the log.
     pub(super) abandoned: Vec<RemoteSegment>,
-    /// The unlisted segments of a cluster that shares the store, unless the log should get them.
+    /// The unlisted segments that a copy of this cluster has uploaded to the same store. With
+    /// `--keep-newer-records` this is empty, since they are candidates for adoption then.
     pub(super) of_other_cluster: Vec<RemoteSegment>,
-    /// The offsets at the start of the log whose records have left the store.
+    /// The offsets at the start of the log whose records are no longer in the store.
     pub(super) deleted: Range<i64>,
-    /// Whether the leader epoch is too low for the log to continue behind the segments.
+    /// Whether the leader epoch is still too low for the log to continue after the segments.
     pub(super) needs_later_epoch: bool,
 }
 
@@ -47,7 +51,8 @@ impl Adoption {
         !(self.segments.is_empty() && self.awaited.is_empty() && self.deleted.is_empty())
     }
 
-    /// The segment of the newest history, behind which the leader continues if it is beyond the log.
+    /// Among the segments that end beyond the log, the last one with the highest leader epoch.
+    /// After the adoption, the leader continues at its end.
     pub(super) fn newest(&self) -> Option<&RemoteSegment> {
         let all = self.segments.iter().chain(&self.awaited);
         let newer = all.filter(|it| it.offsets.end > self.log.end);
@@ -55,7 +60,8 @@ impl Adoption {
     }
 }
 
-/// The complete segments that the list has never had, and the start of the first incomplete one.
+/// The unlisted segments of one partition whose objects are complete, and the start offset of the
+/// first one whose objects are not.
 #[derive(Default)]
 struct Found {
     segments: Vec<RemoteSegment>,
@@ -63,12 +69,13 @@ struct Found {
     first_incomplete: Option<i64>,
 }
 
-/// The lowest leader epoch that shows a rebuild of the quorum since this one.
+/// A leader epoch that a partition reaches only if the quorum was rebuilt after `epoch`.
 fn after_rebuild(epoch: i32) -> i32 {
     epoch.saturating_add(LeaderEpoch::REBUILD_GAP / 2 + 1)
 }
 
-/// The partitions in which something changes or stays unlisted.
+/// Returns an entry for each partition that the adoption changes, or in which it leaves segments
+/// out.
 pub(super) async fn plan(survey: &mut Survey, args: &AdoptArgs) -> Result<Vec<Adoption>, String> {
     let mut found = BTreeMap::new();
     for topic in survey
@@ -157,7 +164,8 @@ async fn plan_partition(survey: &mut Survey, key: Key, found: Found) -> Result<A
         .partition(key)
         .into_iter()
         .flat_map(|it| it.finished.values());
-    // A segment that was uploaded during the survey is not among its objects.
+    // A segment that was uploaded during the survey is missing from the listing of the store. So
+    // only the damage that the comparison has found counts as proof that a segment is gone.
     let damages = survey
         .topics
         .iter()
@@ -213,7 +221,7 @@ async fn plan_partition(survey: &mut Survey, key: Key, found: Found) -> Result<A
             replaced.push(segment)
         }
     }
-    // A log that has gone on by itself cannot continue behind the store as well.
+    // The log cannot continue after a segment if it has written other records at those offsets.
     let can_follow = |segment: &RemoteSegment| {
         let end_of_epoch = log.epoch_ends.get(&segment.last_epoch());
         last_batch != Some(false) && end_of_epoch.is_none_or(|it| it.1 >= end)
@@ -221,8 +229,10 @@ async fn plan_partition(survey: &mut Survey, key: Key, found: Found) -> Result<A
     let beyond =
         Vec::from_iter(segments.extract_if(.., |it| it.offsets.end > end && !can_follow(it)));
     let replaced_count = replaced.len() + beyond.len();
-    // If a listed segment ends with the log, the next one shares no batch with it. The batch that differs
-    // may then be of a third history, which proves nothing against that segment.
+    // If a listed segment ends where the log ends, the next segment shares no batch with the log.
+    // The batch that differed may then belong to a third version of the log, and proves nothing
+    // against that next segment. It is therefore abandoned only if its leader epoch ends earlier in
+    // the log.
     let is_uncertain = stored
         .iter()
         .any(|it| it.offsets.end >= end && log.hidden(it).is_none());
@@ -243,7 +253,8 @@ async fn plan_partition(survey: &mut Survey, key: Key, found: Found) -> Result<A
     let newer = Vec::from_iter(segments.iter().filter(|it| it.offsets.end > log.end));
     let is_outdone =
         |it: &&RemoteSegment| log.epoch_ends.contains_key(&after_rebuild(it.last_epoch()));
-    // A log that continues behind the store gives its local records up too.
+    // A log that continues after the newest segment discards its local records, so these do not
+    // count.
     let kept_from = if newer.is_empty() {
         log.local_start
     } else {
@@ -272,8 +283,9 @@ async fn plan_partition(survey: &mut Survey, key: Key, found: Found) -> Result<A
     })
 }
 
-/// The end of a log without its last markers. A restored cluster writes some when it aborts the
-/// transactions that were open at its backup, and they give way to the records in the store.
+/// The end offset of a log without the transaction markers at its end. A restored cluster writes
+/// such markers when it aborts the transactions that were open at its backup. They must not prevent
+/// the adoption of the records that the store has at the same offsets.
 async fn end_of_records(survey: &mut Survey, key: Key, log: &LogBounds) -> Result<i64, String> {
     let mut end = log.end;
     while end > log.local_start {

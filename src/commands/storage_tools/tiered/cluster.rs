@@ -1,4 +1,4 @@
-//! Reads and changes the list of remote segments and their topics, as a client.
+//! Reads and changes `__remote_log_metadata` and the tiered topics, as a client of the cluster.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -34,7 +34,8 @@ const FETCH_LIMITS: FetchLimits = FetchLimits {
     partition_bytes: 4 << 20,
     wait_ms: 0,
 };
-/// The attempts to read the list, whose leaders may change meanwhile, and the pause between two.
+/// The attempts to read or write `__remote_log_metadata`, whose leaders may change meanwhile, and
+/// the pause between two attempts.
 const ATTEMPTS: usize = 3;
 const RETRY_DELAY: Duration = Duration::from_millis(500);
 
@@ -50,7 +51,7 @@ pub(super) type Logs = BTreeMap<Key, Log>;
 pub(super) struct Log {
     pub(super) topic: String,
     leader: Target,
-    /// The error says why its leader has not reported them.
+    /// The start and end offsets of the log, or the reason why its leader has not reported them.
     pub(super) bounds: Result<LogBounds, String>,
 }
 
@@ -68,11 +69,13 @@ impl Log {
 pub(super) struct ClusterClient {
     admin: Admin,
     pub(super) id: String,
-    /// The id of the list, once it was seen.
+    /// The topic id of `__remote_log_metadata`, once that topic has been read. Another id in a
+    /// later response means that the topic was deleted and created again.
     list_id: Option<TopicId>,
 }
 
-/// The options of a client, which without another address goes to the broker of a file.
+/// Returns the options of a client. If the user has named no bootstrap server, the client connects
+/// to an advertised listener of `broker`.
 pub(crate) fn client_options(
     bootstrap_servers: Option<&str>,
     command_config: Option<&str>,
@@ -122,7 +125,8 @@ impl ClusterClient {
         self.list_id == Some(REHEARSAL_LIST_ID)
     }
 
-    /// Reads on to the current end of the list. Returns `false` if its topic does not exist.
+    /// Applies the records of `__remote_log_metadata` that `list` does not have yet. Returns
+    /// `false` if that topic does not exist.
     pub(super) async fn read_list(&mut self, list: &mut WholeList) -> Result<bool, String> {
         let mut result = self.read_list_once(list).await;
         for _ in 1..ATTEMPTS {
@@ -190,7 +194,8 @@ impl ClusterClient {
         compared: BTreeMap<TopicId, TopicComparison>,
         problems: &mut Vec<String>,
     ) -> Result<Vec<TopicReport>, String> {
-        // Only a request with names tells a topic that ACLs hide from one that does not exist.
+        // A request for all topics omits those that ACLs hide. Only a request with names
+        // distinguishes them from topics that do not exist.
         let mut names = Vec::from_iter(compared.values().map(|it| it.name.as_str()));
         names.sort_unstable();
         names.dedup();
@@ -228,7 +233,8 @@ impl ClusterClient {
         Ok(topics)
     }
 
-    /// The logs of all topics, of whose bounds only the first local offset is known yet.
+    /// Returns the logs of all topics with their first local offsets. [`Self::read_bounds`] adds
+    /// their start and end offsets.
     pub(super) async fn local_starts(&mut self) -> Result<Logs, String> {
         let all = self.admin.metadata(None).await;
         let all = all.map_err(|why| format!("the topics cannot be described: {why}"))?;
@@ -270,7 +276,8 @@ impl ClusterClient {
         Ok(())
     }
 
-    /// Adds the ends of these leader epochs. A request has only one epoch for each partition.
+    /// Adds the end offsets of these leader epochs to the logs. A request can ask for only one
+    /// epoch of each partition, so this may take several requests.
     pub(super) async fn read_epoch_ends(
         &mut self,
         logs: &mut Logs,
@@ -308,8 +315,9 @@ impl ClusterClient {
             .collect())
     }
 
-    /// For one epoch of each partition whose leader is available: the newest epoch of its log up to
-    /// that one, and its end.
+    /// Asks the leader of each partition about one leader epoch. Returns the newest epoch of its
+    /// log that is not above that one, and the offset at which it ends. Partitions without a leader
+    /// are omitted.
     pub(super) async fn epoch_ends(
         &mut self,
         epochs: &BTreeMap<Partition, i32>,
@@ -385,7 +393,7 @@ impl ClusterClient {
         Ok(untiered)
     }
 
-    /// The values of an option at all brokers, which may have it from elsewhere than their file.
+    /// The value of an option on each broker. It may differ from that in the file of `--config`.
     pub(super) async fn broker_values(&mut self, option: &str) -> Result<Vec<String>, String> {
         let broker = |id: i32| Resource::new(ResourceType::Broker, id.to_string());
         let brokers = Vec::from_iter(self.admin.node_ids().into_iter().map(broker));
@@ -408,7 +416,7 @@ impl ClusterClient {
                         )
                     }))
                 }
-                // A comparison never needed this permission.
+                // `tiered compare` must also work for a user who may not describe brokers.
                 Err(why) if why.code == ErrorCode::ClusterAuthorizationFailed => {}
                 Err(why) => {
                     return Err(format!(
@@ -421,7 +429,7 @@ impl ClusterClient {
         Ok(values)
     }
 
-    /// An offset that the metadata has reached.
+    /// The high watermark of the metadata log.
     pub(super) async fn metadata_offset(&mut self) -> Result<i64, String> {
         let quorum = self.admin.describe_quorum().await;
         let quorum = quorum.map_err(|why| format!("the quorum cannot be described: {why}"))?;
@@ -448,7 +456,7 @@ impl ClusterClient {
             })
     }
 
-    /// The id of the list and the number of its partitions, if it exists.
+    /// The topic id and the partition count of `__remote_log_metadata`, if that topic exists.
     pub(super) async fn find_list(&mut self) -> Result<Option<(TopicId, usize)>, String> {
         let topic = self.describe(&[LIST]).await?.pop();
         let topic = topic.filter(|it| it.error != Some(ErrorCode::UnknownTopicOrPartition));
@@ -459,7 +467,8 @@ impl ClusterClient {
         found.transpose()
     }
 
-    /// Appends a batch to a partition of the list, and returns its offset. A repetition does no harm.
+    /// Appends a batch to a partition of `__remote_log_metadata`, and returns its offset. A retry
+    /// may write the records twice, which does no harm.
     pub(super) async fn append(
         &mut self,
         index: i32,
@@ -537,7 +546,8 @@ fn address_of(broker: &BrokerConfig, client: &ClusterOptions) -> Option<String> 
     })
 }
 
-/// Passes the answers of leaders to the bounds of their logs, and forgets topics that are gone.
+/// Stores the responses of leaders in the bounds of their logs, and removes the logs of topics that
+/// no longer exist.
 fn apply<T: Copy>(
     logs: &mut Logs,
     answers: &Results<T>,

@@ -1,7 +1,8 @@
-//! Decides which unlisted objects may go, and deletes them.
+//! Decides which unlisted objects may be deleted, and deletes them.
 //!
-//! An object of a topic that exists may be the only copy of its records, as after a loss of the list.
-//! It goes only if the list has recorded the deletion of its segment, and the log starts after it.
+//! An unlisted object of an existing topic may be the only copy of its records, for example after
+//! `__remote_log_metadata` was lost. It is deleted only if that topic has recorded the deletion of
+//! its segment, and the log starts after the segment.
 
 use super::cluster::Logs;
 use super::report::{Deletion, Presence, Report};

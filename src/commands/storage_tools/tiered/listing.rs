@@ -1,4 +1,5 @@
-//! Carries out an adoption: adds the segments to the list, and waits until the logs continue behind them.
+//! Carries out an adoption: adds the segments to `__remote_log_metadata`, and waits until the logs
+//! continue after them.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -19,7 +20,8 @@ const POLL_INTERVAL: Duration = Duration::from_millis(200);
 /// The time that brokers get for their work, besides the wait for their next round.
 const WORK_TIME: Duration = Duration::from_secs(60);
 
-/// Returns the time that leaders may take to notice them.
+/// Adds the segments of a plan to `__remote_log_metadata`. Returns how long leaders may take to
+/// notice them.
 pub(super) async fn list_segments(
     survey: &mut Survey,
     owner: &Owner,
@@ -33,7 +35,8 @@ pub(super) async fn list_segments(
         .fold(of_file.unsigned_abs(), u64::max);
     let patience = WORK_TIME + Duration::from_millis(round_ms.min(3_600_000));
     let cluster = &mut survey.cluster;
-    // The leader of a tiered partition creates the list in its next round.
+    // If `__remote_log_metadata` is missing, the leader of a tiered partition creates it in its
+    // next round of uploads.
     let deadline = clock::now() + patience;
     let (_, list_partitions) = loop {
         match cluster.find_list().await? {
@@ -46,7 +49,8 @@ pub(super) async fn list_segments(
             }
         }
     };
-    // A leader continues only if the store has all records that it gives up.
+    // A leader continues after the adopted segments only if the store has all records from the log
+    // start on. So the log start is first raised past the records that are gone.
     let starts = plan.iter().filter(|it| !it.deleted.is_empty());
     cluster
         .delete_records(&starts.map(|it| (name(it), it.deleted.end)).collect())
@@ -57,7 +61,8 @@ pub(super) async fn list_segments(
     };
     for adoption in plan {
         let index = list_partition_of(adoption.partition.key(), list_partitions);
-        // With the newest segments last, a leader may continue in steps, but never over a hole.
+        // The segments are listed from the oldest to the newest. A leader that sees only some of
+        // them therefore never skips offsets.
         for segments in adoption.segments.chunks(APPEND_RECORDS_MAX / 2) {
             let records = segments
                 .iter()
@@ -75,8 +80,9 @@ fn name(adoption: &Adoption) -> Partition {
     )
 }
 
-/// Waits until each log has its newest segment, and returns the number of those that cannot get it. The
-/// end of a log proves nothing, since producers move it too.
+/// Waits until each log has continued after its newest adopted segment, and returns the number of
+/// logs that have not. The end offset alone does not prove that, since producers raise it too. The
+/// log must also have the leader epoch of the segment up to the end of the segment.
 pub(super) async fn wait_for_leaders(
     cluster: &mut ClusterClient,
     plan: &[Adoption],
@@ -112,7 +118,8 @@ pub(super) async fn wait_for_leaders(
             }
         }
     }
-    // Such a log may still continue, so nothing can be given up for it.
+    // A log without a leader may still continue later. This must be an error, so that a take-over
+    // does not go on to delete segments.
     if let Some((topic, index)) = waiting.keys().find(|it| !ends.contains_key(it)) {
         return Err(format!(
             "the segments are listed, but {topic}-{index} has no leader that serves it. See the logs of its \

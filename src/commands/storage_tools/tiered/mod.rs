@@ -1,11 +1,17 @@
 //! `barnabas tiered`: compares a running cluster with its store, and brings the two together again.
 //!
-//! - `survey`: reads the store and the cluster, which the commands for a cluster begin with
-//! - `cluster`: reads and changes the list and the topics as a client
+//! Brokers record each segment that they upload in the topic `__remote_log_metadata`. In this
+//! folder, `list` stands for that topic. A segment is *listed* if the topic has a record of it, and
+//! *unlisted* if it exists only in the store. To *adopt* an unlisted segment is to add such records,
+//! so that brokers serve it again.
+//!
+//! - `survey`: reads the store and the cluster, as the first step of `compare`, `adopt` and
+//!   `take-over`
+//! - `cluster`: reads and changes `__remote_log_metadata` and the tiered topics as a client
 //! - `report`: the result of a comparison as text and as JSON
-//! - `deletion`: decides which unlisted objects may go, and deletes them
+//! - `deletion`: decides which unlisted objects may be deleted, and deletes them
 //! - `adoption`: decides which unlisted segments belong to the logs
-//! - `listing`: lists those segments, and waits for the logs to continue
+//! - `listing`: adopts those segments, and waits until the logs continue after them
 //! - `ownership`: makes the cluster the owner of the store
 //! - `takeover`: prints and checks the plan of these steps, and takes them in order
 

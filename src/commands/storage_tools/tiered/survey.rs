@@ -1,5 +1,5 @@
-//! Reads the store, the list and the bounds of the logs, in an order in which the work of a running
-//! cluster causes no finding.
+//! Reads the store, `__remote_log_metadata` and the offsets of the logs. The order of these reads
+//! ensures that the uploads and deletions of a running cluster are not reported as damage.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -86,8 +86,9 @@ impl Survey {
         }))
     }
 
-    /// Brokers skip records of the list that they cannot decode, and no command removes these. They may
-    /// be those of a newer release, so they stop a command that deletes.
+    /// Reports the records of `__remote_log_metadata` that cannot be decoded. Brokers skip these,
+    /// and no command removes them. A newer release may have written them, so they stop a command
+    /// that deletes.
     pub(super) fn check_unknown_records(&mut self, may_delete: bool) {
         let count = self.list.unknown_records;
         let finding =
@@ -151,7 +152,10 @@ impl Survey {
         let sizes = objects.0.list("").await;
         let sizes = sizes.map_err(|why| format!("{location} cannot be listed: {why}"))?;
         let sizes = Sizes::from_iter(sizes);
-        // Segments are listed before they leave the disk, and stay until the log start has passed them.
+        // A broker lists a segment before it deletes the local copy, and removes it from the list
+        // only after the log start has passed it. So the local starts are read before the list, and
+        // the log starts after it. Each offset between the two is then in a segment that has been
+        // read.
         let mut logs = cluster.local_starts().await?;
         let has_list = cluster.read_list(&mut list).await?;
         cluster.read_bounds(&mut logs).await?;

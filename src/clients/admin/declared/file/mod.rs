@@ -107,7 +107,8 @@ fn parse(text: &str, path: &Path, node: Option<LocalNode<'_>>) -> Result<Resourc
     }
 }
 
-/// Reads a file in any of the encodings in which editors save it. An error lacks its subject.
+/// Reads a file in any of the encodings in which editors save it. The caller puts the name of the
+/// file before an error, such as "cannot be read".
 fn read_text(path: &Path, max_bytes: u64) -> Result<String, String> {
     match Disk.read_small(path, max_bytes) {
         Ok(bytes) => Ok(encoding::decode(&bytes).text),
