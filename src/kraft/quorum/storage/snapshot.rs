@@ -154,7 +154,7 @@ pub(crate) fn write(
     Ok(path)
 }
 
-/// Deletes what a failed [`write`] has left.
+/// Deletes what a failed [`write()`] has left.
 pub(crate) fn remove_part(disk: Disk, dir: &Path, id: SnapshotId) -> Result<(), Fault> {
     let part = with_suffix(&dir.join(id.file_name()), TEMPORARY_SUFFIX);
     if disk.exists(&part) {
