@@ -17,7 +17,7 @@ use crate::list::record::TopicIdPartitionEntry;
 use crate::list::state::RemoteSegment;
 use crate::objects::{self, LOG, Objects};
 use crate::owner::Mark;
-use crate::places::Sharing;
+use crate::owner::Sharing;
 use crate::storage::TieredStorage;
 use barnabas_base::Uuid;
 use barnabas_log::leader_epochs::LeaderEpochs;

@@ -2,7 +2,7 @@
 
 use std::ops::Range;
 
-use crate::places::Sharing;
+use crate::owner::Sharing;
 use crate::store::StoreError;
 use barnabas_replica::fault::PartitionFault;
 

@@ -12,7 +12,7 @@ use crate::list::record::{
 };
 use crate::list::state::{PartitionSegments, RemoteSegment};
 use crate::objects;
-use crate::places::Sharing;
+use crate::owner::Sharing;
 use crate::stats::Counter;
 use crate::storage::{TieredStorage, is_tiered_in};
 use barnabas_base::TopicId;

@@ -24,9 +24,9 @@ use crate::list::record::{
 use crate::list::state::RemoteSegment;
 use crate::list::transport::{REQUEST_TIMEOUT, Transport};
 use crate::objects::Objects;
-use crate::ownership::Ownership;
+use crate::owner::Ownership;
+use crate::owner::{Place, Sharing};
 use crate::parts::PartBuffers;
-use crate::places::{Place, Sharing};
 use crate::removal::TieredAtStart;
 use crate::stats::{Amount, CacheStats, Counter, PartitionStats, Traffic};
 use crate::store::Store;

@@ -15,7 +15,7 @@ use barnabas_os::{clock, tasks};
 use barnabas_tiered_storage::fault::Fault;
 use barnabas_tiered_storage::objects::{MANIFEST, MANIFEST_BYTES_MAX, Objects};
 use barnabas_tiered_storage::owner::{OWNER_KEY, Owner, Usage};
-use barnabas_tiered_storage::places::{Place, Places};
+use barnabas_tiered_storage::owner::{Place, Places};
 use barnabas_tiered_storage::store;
 
 const TIME_MAX: Duration = Duration::from_secs(10);

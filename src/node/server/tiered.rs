@@ -18,7 +18,7 @@ use barnabas_metadata::names::REMOTE_LOG_METADATA_TOPIC;
 use barnabas_metadata::record::Endpoint;
 use barnabas_os::{clock, tasks};
 use barnabas_replica::manager::ReplicaManager;
-use barnabas_tiered_storage::places::Place;
+use barnabas_tiered_storage::owner::Place;
 use barnabas_tiered_storage::{BrokerLinks, TieredStorage, store};
 
 const LOGGER: &str = "barnabas::server::tiered";

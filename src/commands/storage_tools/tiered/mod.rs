@@ -41,7 +41,7 @@ use barnabas_metadata::names::REMOTE_LOG_METADATA_TOPIC;
 use barnabas_settings::{StartArgs, parse_override};
 use barnabas_tiered_storage::objects::Objects;
 use barnabas_tiered_storage::owner::BEHIND;
-use barnabas_tiered_storage::places::Sharing;
+use barnabas_tiered_storage::owner::Sharing;
 use barnabas_tiered_storage::{store, trial};
 use barnabas_tool_support::output::print_error;
 

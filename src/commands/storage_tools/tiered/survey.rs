@@ -13,7 +13,7 @@ use barnabas_tiered_storage::comparison::{Sizes, WholeList, compare};
 use barnabas_tiered_storage::list::state::RemoteSegment;
 use barnabas_tiered_storage::objects::Objects;
 use barnabas_tiered_storage::owner::{OWNER_KEY, Owner};
-use barnabas_tiered_storage::places::{Sharing, Wait};
+use barnabas_tiered_storage::owner::{Sharing, Wait};
 use barnabas_tiered_storage::store;
 use barnabas_tool_support::output::print_error;
 

@@ -5,11 +5,11 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
+use super::clusters::{Former, Places, Sharing, Wait};
 use crate::fault::Fault;
 use crate::list::follower::{Followed, Freshness};
 use crate::list::state::ListState;
 use crate::owner::{self, BEHIND, MARK_PARTITION, Mark, OWNER_KEY, Owner, Usage};
-use crate::places::{Former, Places, Sharing, Wait};
 use crate::storage::{TieredStorage, is_tiered_in};
 use barnabas_base::logging::{debug, info};
 use barnabas_base::{TopicId, Uuid};

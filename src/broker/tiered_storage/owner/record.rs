@@ -17,7 +17,7 @@ use crate::list::record::{
 };
 use crate::list::state::ListState;
 use crate::objects::{self, MANIFEST, Objects, damaged};
-use crate::places::Places;
+use crate::owner::Places;
 use crate::store::StoreError;
 use barnabas_base::murmur2::murmur2;
 use barnabas_base::{NodeId, TopicId, Uuid};

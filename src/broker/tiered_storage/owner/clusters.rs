@@ -295,7 +295,7 @@ fn brokers_to_json(brokers: &Brokers) -> Value {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::owner::{OWNER_BYTES_MAX, Owner, Usage};
+    use crate::owner::record::{OWNER_BYTES_MAX, Owner, Usage};
     use barnabas_base::{TopicId, Uuid};
 
     const DELAY_MS: i64 = 1000;
