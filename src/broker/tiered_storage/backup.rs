@@ -16,7 +16,7 @@ use crate::list::follower::Freshness;
 use crate::list::record::TopicIdPartitionEntry;
 use crate::list::state::RemoteSegment;
 use crate::objects::{self, LOG, Objects};
-use crate::owner::Mark;
+use crate::owner::FencingToken;
 use crate::owner::Sharing;
 use crate::storage::TieredStorage;
 use barnabas_base::Uuid;
@@ -24,28 +24,28 @@ use barnabas_log::leader_epochs::LeaderEpochs;
 use barnabas_os::clock;
 use barnabas_replica::partition::Partition;
 
-const MARK_TIMEOUT: Duration = Duration::from_secs(3);
+const TOKEN_TIMEOUT: Duration = Duration::from_secs(3);
 
 impl TieredStorage {
     /// Checks that this broker may write to the backup, and returns the id of the store. Two clusters
     /// can share the segments of a store, but not one series of cuts.
-    pub fn permit_backup(&self, renews_mark: bool) -> BoxFuture<'_, Result<Uuid, Fault>> {
+    pub fn permit_backup(&self, renews_token: bool) -> BoxFuture<'_, Result<Uuid, Fault>> {
         Box::pin(async move {
             let permit = self.permit().await?;
             if permit.sharing == Some(Sharing::Shared) {
                 return Err(Fault::Sharing(Sharing::Shared));
             }
-            if renews_mark {
+            if renews_token {
                 // A list that lacks replicas takes no mark, and the backup is needed most then.
-                let _ = clock::timeout(MARK_TIMEOUT, self.check_and_renew_mark()).await;
+                let _ = clock::timeout(TOKEN_TIMEOUT, self.check_and_renew_token()).await;
             }
             Ok(permit.store_id)
         })
     }
 
     /// Whether the list of this cluster has a mark.
-    pub async fn has_mark(&self, mark: Mark) -> Result<bool, Fault> {
-        Ok(Box::pin(self.find_mark(mark)).await?.is_some())
+    pub async fn has_token(&self, token: FencingToken) -> Result<bool, Fault> {
+        Ok(Box::pin(self.find_token(token)).await?.is_some())
     }
 
     /// The segments from which a log reads these offsets, and whether they have all of them.

@@ -11,7 +11,7 @@ use std::ops::Range;
 use crate::list::record::{self, ListRecord, TopicIdPartitionEntry};
 use crate::list::state::{ListState, PartitionSegments, RemoteSegment};
 use crate::objects::{self, LOG, MANIFEST, NAME_BYTES_MAX, SUFFIXES, SegmentName};
-use crate::owner::{self, Mark, OWNER_KEY, Owner, Usage};
+use crate::owner::{self, FencingToken, OWNER_KEY, Owner, Usage};
 use crate::reach::{Cause, LogBounds};
 use crate::stats::Amount;
 use barnabas_base::{TopicId, Uuid};
@@ -28,7 +28,7 @@ pub struct WholeList {
     /// The end offset of each segment that was ever announced.
     announced: BTreeMap<SegmentKey, i64>,
     names: BTreeMap<TopicId, String>,
-    marks: BTreeSet<Uuid>,
+    tokens: BTreeSet<Uuid>,
     /// The records that could not be decoded.
     pub unknown_records: usize,
 }
@@ -106,7 +106,8 @@ impl WholeList {
     /// Applies batches of one partition of the list. Fails with the offset of a damaged one.
     pub fn apply_batches(&mut self, index: i32, bytes: &[u8]) -> Result<(), i64> {
         let mut remember = |record: &ListRecord| {
-            self.marks.extend(owner::parse_mark(record).map(|it| it.0));
+            self.tokens
+                .extend(owner::parse_token(record).map(|it| it.0));
             if let ListRecord::Segment(it) = record
                 && it.remote_log_segment_state == record::COPY_STARTED
             {
@@ -130,11 +131,11 @@ impl WholeList {
         sizes: &Sizes,
         has_topic: &dyn Fn(TopicId) -> bool,
     ) -> bool {
-        let other = owner.places.other.as_ref();
+        let other = owner.clusters.other.as_ref();
         match owner.usage {
-            _ if other.is_some_and(|it| it.has_returned && self.has_mark(it.mark)) => false,
+            _ if other.is_some_and(|it| it.has_returned && self.has_token(it.token)) => false,
             Usage::Unused => false,
-            Usage::Marked(mark) => !self.has_mark(mark),
+            Usage::InUse(token) => !self.has_token(token),
             Usage::Unknown => {
                 let states = Vec::from_iter(self.states.values());
                 owner::is_ahead_of(sizes.keys(), &states, has_topic)
@@ -142,8 +143,8 @@ impl WholeList {
         }
     }
 
-    pub fn has_mark(&self, mark: Mark) -> bool {
-        self.marks.contains(&mark.id)
+    pub fn has_token(&self, token: FencingToken) -> bool {
+        self.tokens.contains(&token.id)
     }
 
     pub fn partition(&self, key: (TopicId, i32)) -> Option<&PartitionSegments> {

@@ -49,8 +49,8 @@ impl TieredStorage {
             }
         };
         let store = &self.location;
-        let is_mark_due = &self.ownership.is_mark_due;
-        is_mark_due.store(true, Ordering::Relaxed);
+        let is_renewal_due = &self.ownership.is_renewal_due;
+        is_renewal_due.store(true, Ordering::Relaxed);
         let cause = match clock::timeout(START_TIMEOUT, find_owner).await {
             Ok(Ok(Some(owner))) => {
                 let accepted = self.accept_owner(&owner);
@@ -59,7 +59,7 @@ impl TieredStorage {
                 if let Some(why) = self.read_only_reason() {
                     info!(%store, "tiered storage only reads, because {why}");
                 } else if owner.usage == Usage::Unused && self.list.topic().is_none() {
-                    is_mark_due.store(false, Ordering::Relaxed);
+                    is_renewal_due.store(false, Ordering::Relaxed);
                     self.log_readiness();
                 }
                 return Ok(());
@@ -100,7 +100,7 @@ impl TieredStorage {
             tokio::join!(
                 this.run_rounds(&signals),
                 this.keep_reserves(&signals[0]),
-                this.keep_mark(&signals[1]),
+                this.keep_token(&signals[1]),
                 this.continue_held_logs(),
             );
         };

@@ -25,7 +25,7 @@ use crate::list::state::RemoteSegment;
 use crate::list::transport::{REQUEST_TIMEOUT, Transport};
 use crate::objects::Objects;
 use crate::owner::Ownership;
-use crate::owner::{Place, Sharing};
+use crate::owner::{Fingerprint, Sharing};
 use crate::parts::PartBuffers;
 use crate::removal::TieredAtStart;
 use crate::stats::{Amount, CacheStats, Counter, PartitionStats, Traffic};
@@ -64,7 +64,7 @@ pub struct BrokerLinks {
     pub cluster_id: String,
     /// The addresses with which the broker has registered.
     pub advertised: Vec<Endpoint>,
-    pub place: Place,
+    pub fingerprint: Fingerprint,
     /// Whether the cluster was restored beside the owner of the store, and so only reads.
     pub is_rehearsal: bool,
     pub options: Arc<Options>,
@@ -408,7 +408,7 @@ impl TieredStorage {
         records: &[ListRecord],
     ) -> Result<Arc<Followed>, Fault> {
         let appended = self.list.append(key, records).await;
-        self.ownership.is_mark_due.store(true, Ordering::Relaxed);
+        self.ownership.is_renewal_due.store(true, Ordering::Relaxed);
         appended
     }
 

@@ -14,8 +14,8 @@ use barnabas_os::disk::{Disk, File, OpenMode};
 use barnabas_os::{clock, tasks};
 use barnabas_tiered_storage::fault::Fault;
 use barnabas_tiered_storage::objects::{MANIFEST, MANIFEST_BYTES_MAX, Objects};
+use barnabas_tiered_storage::owner::{Clusters, Fingerprint};
 use barnabas_tiered_storage::owner::{OWNER_KEY, Owner, Usage};
-use barnabas_tiered_storage::owner::{Place, Places};
 use barnabas_tiered_storage::store;
 
 const TIME_MAX: Duration = Duration::from_secs(10);
@@ -45,7 +45,7 @@ pub(super) struct Store {
     has_random_id: bool,
     /// The places of the brokers that this process has run since the store was last released. They
     /// show which marks are from this data, and not from a copy of it or from its original.
-    places: Vec<Place>,
+    places: Vec<Fingerprint>,
     /// The directory with the owner of a local store. It tells a moved store, which may return with
     /// marks that lock the next cluster out, from one that a test has emptied.
     owner_dir: Option<Arc<File>>,
@@ -71,7 +71,7 @@ impl Store {
     /// Must be called before the data of the broker is removed.
     pub(super) async fn add_broker(&mut self, config: &BrokerConfig) {
         if let Some(directory) = config.metadata_dir() {
-            let find = move || Place::find(directory.as_ref(), "").ok();
+            let find = move || Fingerprint::find(directory.as_ref(), "").ok();
             self.places
                 .extend(tasks::spawn_blocking(find).await.ok().flatten());
         }
@@ -91,7 +91,7 @@ impl Store {
         let deadline = clock::now() + ROUND_MAX;
         while let Some((_, owner)) = self.ask(self.open()).await? {
             match self.is_own(&owner) {
-                Err(_) if owner.places == Places::default() && clock::now() < deadline => {
+                Err(_) if owner.clusters == Clusters::default() && clock::now() < deadline => {
                     clock::sleep(POLL_INTERVAL).await;
                 }
                 result => return result.map(drop).map_err(|_| StoreFault::Shared),
@@ -135,7 +135,7 @@ impl Store {
             return delete_objects(&objects, &self.cluster_id).await;
         }
         let replaced = owner
-            .replace(&objects, Usage::Unused, Places::default())
+            .replace(&objects, Usage::Unused, Clusters::default())
             .await;
         replaced
             .map_err(|it| it.to_string())?
@@ -164,12 +164,15 @@ impl Store {
 
     /// Returns false for a store that a cluster with a given id has never written to, if the next one can do without a take-over.
     fn is_own(&self, owner: &Owner) -> Result<bool, &'static str> {
-        let is_named = self.places.iter().any(|it| owner.places.has_files_of(*it));
-        let is_free = owner.usage == Usage::Unused && owner.places == Places::default();
+        let is_named = self
+            .places
+            .iter()
+            .any(|it| owner.clusters.has_files_of(*it));
+        let is_free = owner.usage == Usage::Unused && owner.clusters == Clusters::default();
         let is_locked_out = self.is_used && owner.usage != Usage::Unused;
         if !is_named && !self.has_random_id && !is_locked_out {
             Ok(false)
-        } else if owner.places.other.is_none() && (is_named || is_free) {
+        } else if owner.clusters.other.is_none() && (is_named || is_free) {
             Ok(true)
         } else {
             Err(SHARED)

@@ -18,7 +18,7 @@ use barnabas_metadata::names::REMOTE_LOG_METADATA_TOPIC;
 use barnabas_metadata::record::Endpoint;
 use barnabas_os::{clock, tasks};
 use barnabas_replica::manager::ReplicaManager;
-use barnabas_tiered_storage::owner::Place;
+use barnabas_tiered_storage::owner::Fingerprint;
 use barnabas_tiered_storage::{BrokerLinks, TieredStorage, store};
 
 const LOGGER: &str = "barnabas::server::tiered";
@@ -47,16 +47,16 @@ pub(super) async fn create(
     let directory = node.quorum.data_directory().to_owned();
     let open = move || {
         let store = store::open(&opened, options.startup_config())?;
-        Ok((store, Place::find(&directory, &host)?))
+        Ok((store, Fingerprint::find(&directory, &host)?))
     };
     let opened = tasks::spawn_blocking(open).await.or(Err(Fault::Stopped))?;
-    let (store, place) = opened.map_err(Fault::Option)?;
+    let (store, fingerprint) = opened.map_err(Fault::Option)?;
     let creator = Arc::new((services.node.clone(), route.channel()));
     let links = BrokerLinks {
         node: node.id,
         cluster_id: node.cluster_id.clone(),
         advertised: advertised.to_vec(),
-        place,
+        fingerprint,
         is_rehearsal: node
             .applied
             .borrow()

@@ -27,7 +27,7 @@ use barnabas_os::{clock, random};
 use barnabas_quorum::{OFFSET_GAP, found_quorum};
 use barnabas_replica::manager::ReplicaManager;
 use barnabas_tiered_storage::objects::{BACKUP_FOLDER, parse_key};
-use barnabas_tiered_storage::owner::{Mark, Owner};
+use barnabas_tiered_storage::owner::{FencingToken, Owner};
 
 /// A file that each data directory contains during a restore. It prevents the node from starting,
 /// and allows the next attempt to empty the directory.
@@ -142,8 +142,8 @@ impl Founding {
             &self.layout.voters,
         )?;
         if !self.is_rehearsal {
-            let mark = Mark {
-                list: cut.list_id,
+            let mark = FencingToken {
+                topic_id: cut.list_id,
                 offset: cut.mark_offset,
                 id: cut.mark_id,
                 written_ms: clock::wall_ms(),

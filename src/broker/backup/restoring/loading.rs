@@ -34,7 +34,7 @@ use barnabas_protocol::records::control::ControlRecord;
 use barnabas_replica::manager::ReplicaManager;
 use barnabas_replica::partition::Partition;
 use barnabas_tiered_storage::list::state::RemoteSegment;
-use barnabas_tiered_storage::owner::{MARK_PARTITION, mark_record};
+use barnabas_tiered_storage::owner::{TOKEN_PARTITION, token_record};
 
 const LOGGER: &str = "barnabas::backup";
 
@@ -278,11 +278,11 @@ impl Loader {
         let Some(list) = self.image.topics.topic_by_name(REMOTE_LOG_METADATA_TOPIC) else {
             return BTreeMap::new();
         };
-        let mut mark = mark_record(list.id, list.id.0, NodeId(-1), "");
+        let mut mark = token_record(list.id, list.id.0, NodeId(-1), "");
         if let ListRecord::Update(it) = &mut mark {
             it.event_timestamp_ms = cut.time_ms;
         }
-        let mut records = vec![(MARK_PARTITION, mark)];
+        let mut records = vec![(TOKEN_PARTITION, mark)];
         let origin = Origin {
             store: cut.store_id,
             metadata_offset: self.restore.metadata_offset,

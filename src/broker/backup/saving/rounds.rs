@@ -22,7 +22,7 @@ use barnabas_metadata::names::REMOTE_LOG_METADATA_TOPIC;
 use barnabas_metadata::remote_segments::TopicIdPartitionEntry;
 use barnabas_os::clock;
 use barnabas_tiered_storage::fault::Fault as StoreFault;
-use barnabas_tiered_storage::owner::Mark;
+use barnabas_tiered_storage::owner::FencingToken;
 
 const LOGGER: &str = "barnabas::backup";
 
@@ -289,8 +289,8 @@ impl Rounds<'_> {
             return Err(Fault::OtherCluster);
         }
         let store_id = tiered.permit_backup(false).await?;
-        let mark = Mark {
-            list: list_id,
+        let mark = FencingToken {
+            topic_id: list_id,
             offset: last.mark_offset,
             id: last.mark_id,
             written_ms: 0,
@@ -303,7 +303,7 @@ impl Rounds<'_> {
         let is_own = last.list_id == list_id
             && newest.generation == last.id.generation
             && newest.epoch <= epoch
-            && (mark.offset < 0 || tiered.has_mark(mark).await?);
+            && (mark.offset < 0 || tiered.has_token(mark).await?);
         if !is_own {
             // Another cluster has written these cuts, for example one on a copy of the disks. Its
             // records may differ even at the same offset and leader epoch, so all logs are copied
@@ -555,7 +555,7 @@ impl Rounds<'_> {
             return Err(Fault::OtherSettings);
         }
         self.marked = renews_mark.then(clock::now).or(self.marked);
-        if let Some(mark) = self.backup.tiered.last_mark().await {
+        if let Some(mark) = self.backup.tiered.last_token().await {
             cut.mark_offset = mark.offset;
             cut.mark_id = mark.id;
         }

@@ -5,11 +5,11 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
-use super::clusters::{Former, Places, Sharing, Wait};
+use super::clusters::{Clusters, Former, Sharing, Wait};
 use crate::fault::Fault;
 use crate::list::follower::{Followed, Freshness};
 use crate::list::state::ListState;
-use crate::owner::{self, BEHIND, MARK_PARTITION, Mark, OWNER_KEY, Owner, Usage};
+use crate::owner::{self, BEHIND, FencingToken, OWNER_KEY, Owner, TOKEN_PARTITION, Usage};
 use crate::storage::{TieredStorage, is_tiered_in};
 use barnabas_base::logging::{debug, info};
 use barnabas_base::{TopicId, Uuid};
@@ -25,7 +25,7 @@ const READ_ONLY: &str = "remote.log.storage.read.only is true";
 pub(crate) struct Ownership {
     verdicts: tokio::sync::Mutex<Verdicts>,
     /// Whether the cluster has changed since this broker last renewed the mark.
-    pub(crate) is_mark_due: AtomicBool,
+    pub(crate) is_renewal_due: AtomicBool,
     was_ready: AtomicBool,
     /// Whether the last check has found the cluster behind its store, or sharing it.
     needs_take_over: AtomicBool,
@@ -50,7 +50,7 @@ struct Verdicts {
     was_sharing: bool,
     has_renewed: bool,
     /// A mark that is in the list, but that the store has not accepted.
-    unwritten: Option<Mark>,
+    unwritten: Option<FencingToken>,
 }
 
 /// The right to upload to a store.
@@ -64,7 +64,7 @@ pub(crate) struct Permit {
 struct Checked {
     owner: Owner,
     /// The places that it should have. They apply also if they cannot be written.
-    places: Places,
+    clusters: Clusters,
 }
 
 impl TieredStorage {
@@ -215,17 +215,18 @@ impl TieredStorage {
         }
         let begun = clock::now();
         let verify = async {
-            let mut checked = self.check_mark(&mut verdicts).await?;
-            let Checked { owner, places } = &checked;
+            let mut checked = self.check_token(&mut verdicts).await?;
+            let Checked { owner, clusters } = &checked;
             // Two idle clusters must not take the last mark from each other for ever.
-            let is_shared = owner.places.sharing(self.wait()) == Some(Sharing::Shared);
-            let is_current = owner.usage.mark().is_some() && (is_shared || owner.places == *places);
+            let is_shared = owner.clusters.sharing(self.wait()) == Some(Sharing::Shared);
+            let is_current =
+                owner.usage.token().is_some() && (is_shared || owner.clusters == *clusters);
             // The first mark decides between two equal copies of a cluster. It is no condition,
             // since deletions must be able to empty a full store.
             if !verdicts.has_renewed || !is_current {
-                let renewed = self.renew_mark(&checked, &mut verdicts).await;
+                let renewed = self.renew_token(&checked, &mut verdicts).await;
                 if matches!(renewed, Err(Fault::Obsolete)) {
-                    checked = self.check_mark(&mut verdicts).await?;
+                    checked = self.check_token(&mut verdicts).await?;
                 }
             }
             Ok(self.permit_of(&checked))
@@ -238,7 +239,7 @@ impl TieredStorage {
     fn permit_of(&self, checked: &Checked) -> Permit {
         Permit {
             store_id: checked.owner.store_id,
-            sharing: checked.places.sharing(self.wait()),
+            sharing: checked.clusters.sharing(self.wait()),
         }
     }
 
@@ -247,8 +248,8 @@ impl TieredStorage {
     }
 
     /// The newest mark that this broker has written or accepted.
-    pub async fn last_mark(&self) -> Option<Mark> {
-        self.ownership.verdicts.lock().await.accepted?.mark()
+    pub async fn last_token(&self) -> Option<FencingToken> {
+        self.ownership.verdicts.lock().await.accepted?.token()
     }
 
     pub fn needs_take_over(&self) -> bool {
@@ -257,9 +258,9 @@ impl TieredStorage {
 
     /// Reads the owner, and fails unless this cluster was the last to use the store, or is the other
     /// one that shares it.
-    async fn check_mark(&self, verdicts: &mut Verdicts) -> Result<Checked, Fault> {
+    async fn check_token(&self, verdicts: &mut Verdicts) -> Result<Checked, Fault> {
         let result = self.judge_owner(verdicts).await;
-        let sharing = result.as_ref().map(|it| it.places.sharing(self.wait()));
+        let sharing = result.as_ref().map(|it| it.clusters.sharing(self.wait()));
         let needs_take_over = match sharing {
             Ok(sharing) => {
                 if std::mem::replace(&mut verdicts.was_sharing, sharing.is_some())
@@ -288,7 +289,7 @@ impl TieredStorage {
             _ if verdicts.accepted == Some(usage) => None,
             Usage::Unused => None,
             Usage::Unknown => self.is_store_ahead().await?.then(|| BEHIND.to_owned()),
-            Usage::Marked(mark) => match self.find_mark(mark).await? {
+            Usage::InUse(token) => match self.find_token(token).await? {
                 Some(address) => {
                     // An operator's mark has no address.
                     let is_new = self
@@ -299,7 +300,7 @@ impl TieredStorage {
                     verdicts.is_granted |= address.is_empty() && is_new;
                     self.find_original(address, verdicts).await
                 }
-                None => return self.check_return(owner, mark).await,
+                None => return self.check_return(owner, token).await,
             },
         };
         if let Some(why) = lasting_refusal {
@@ -308,25 +309,25 @@ impl TieredStorage {
         }
         verdicts.accepted = Some(usage);
         self.log_readiness();
-        let places = self.places_with_this_broker(&owner, verdicts);
-        Ok(Checked { owner, places })
+        let clusters = self.places_with_this_broker(&owner, verdicts);
+        Ok(Checked { owner, clusters })
     }
 
-    fn places_with_this_broker(&self, owner: &Owner, verdicts: &mut Verdicts) -> Places {
+    fn places_with_this_broker(&self, owner: &Owner, verdicts: &mut Verdicts) -> Clusters {
         // A wait must end also if a full store cannot record its beginning.
         let found_ms = *verdicts.accepted_ms.get_or_insert_with(clock::wall_ms);
         let before = self.ownership.at_start.get().unwrap_or(owner);
-        let mark = before.usage.mark().filter(|_| !verdicts.is_granted);
-        let former = mark.map(|mark| Former {
-            mark,
-            places: &before.places,
+        let token = before.usage.token().filter(|_| !verdicts.is_granted);
+        let former = token.map(|token| Former {
+            token,
+            clusters: &before.clusters,
             found_ms,
         });
-        let broker = (self.links.node, self.links.place);
+        let broker = (self.links.node, self.links.fingerprint);
         let image = self.metadata().image;
         let is_registered = |node| image.brokers.registration(node).is_some();
         owner
-            .places
+            .clusters
             .with_broker(broker, former, self.wait(), &is_registered)
     }
 
@@ -347,14 +348,14 @@ impl TieredStorage {
     }
 
     /// A cluster that lacks the last mark is behind, unless the owner names it as the other one.
-    async fn check_return(&self, owner: Owner, last: Mark) -> Result<Checked, Fault> {
-        let broker = (self.links.node, self.links.place);
-        if let Some(places) = owner.places.after_return(broker, last)
-            && let Some(own) = &owner.places.other
-            && self.find_mark(own.mark).await?.is_some()
+    async fn check_return(&self, owner: Owner, last: FencingToken) -> Result<Checked, Fault> {
+        let broker = (self.links.node, self.links.fingerprint);
+        if let Some(clusters) = owner.clusters.after_return(broker, last)
+            && let Some(own) = &owner.clusters.other
+            && self.find_token(own.token).await?.is_some()
         {
             self.log_readiness();
-            return Ok(Checked { owner, places });
+            return Ok(Checked { owner, clusters });
         }
         Err(Fault::ReadOnly(BEHIND.to_owned()))
     }
@@ -383,15 +384,15 @@ impl TieredStorage {
     }
 
     /// The address of the broker that has written a mark; `None` if the list lacks the mark.
-    pub(crate) async fn find_mark(&self, mark: Mark) -> Result<Option<String>, Fault> {
+    pub(crate) async fn find_token(&self, token: FencingToken) -> Result<Option<String>, Fault> {
         let find = || async {
-            if self.list_id() != Some(mark.list) {
+            if self.list_id() != Some(token.topic_id) {
                 return Ok::<_, Fault>(None);
             }
-            let place = (mark.list, MARK_PARTITION);
-            let records = self.list.records_at(place, mark.offset).await?;
-            let mut marks = records.iter().filter_map(owner::parse_mark);
-            Ok(marks.find(|it| it.0 == mark.id).map(|it| it.1.to_owned()))
+            let place = (token.topic_id, TOKEN_PARTITION);
+            let records = self.list.records_at(place, token.offset).await?;
+            let mut tokens = records.iter().filter_map(owner::parse_token);
+            Ok(tokens.find(|it| it.0 == token.id).map(|it| it.1.to_owned()))
         };
         if let Some(address) = find().await? {
             return Ok(Some(address));
@@ -406,24 +407,26 @@ impl TieredStorage {
     }
 
     /// Replaces the mark of an owner that was just checked. A cluster without a list removes it.
-    async fn renew_mark(&self, checked: &Checked, verdicts: &mut Verdicts) -> Result<(), Fault> {
-        let Checked { owner, places } = checked;
-        let is_newest = |mark: &Mark, list| {
-            let is_overtaken = |it: Mark| it.list == list && it.offset > mark.offset;
-            mark.list == list && !owner.usage.mark().is_some_and(is_overtaken)
+    async fn renew_token(&self, checked: &Checked, verdicts: &mut Verdicts) -> Result<(), Fault> {
+        let Checked { owner, clusters } = checked;
+        let is_newest = |token: &FencingToken, list| {
+            let is_overtaken = |it: FencingToken| it.topic_id == list && it.offset > token.offset;
+            token.topic_id == list && !owner.usage.token().is_some_and(is_overtaken)
         };
         let usage = match self.list_id() {
             None => Usage::Unused,
-            Some(list) => {
-                Usage::Marked(match verdicts.unwritten.filter(|it| is_newest(it, list)) {
-                    Some(mark) => mark,
-                    None => *verdicts.unwritten.insert(self.append_mark(list).await?),
-                })
-            }
+            Some(list) => Usage::InUse(match verdicts.unwritten.filter(|it| is_newest(it, list)) {
+                Some(token) => token,
+                None => *verdicts.unwritten.insert(self.append_token(list).await?),
+            }),
         };
         // Since the check, an operator may have given the store to another cluster.
-        let is_new = (usage, places) != (owner.usage, &owner.places);
-        if is_new && !owner.replace(&self.objects, usage, places.clone()).await? {
+        let is_new = (usage, clusters) != (owner.usage, &owner.clusters);
+        if is_new
+            && !owner
+                .replace(&self.objects, usage, clusters.clone())
+                .await?
+        {
             return Err(Fault::Obsolete);
         }
         verdicts.accepted = Some(usage);
@@ -432,15 +435,15 @@ impl TieredStorage {
         Ok(())
     }
 
-    async fn append_mark(&self, list: TopicId) -> Result<Mark, Fault> {
+    async fn append_token(&self, list: TopicId) -> Result<FencingToken, Fault> {
         let listener = self.links.brokers.listener_name();
         let own = self.links.advertised.iter().find(|it| it.name == listener);
         let address = own.map_or_else(String::new, |it| format!("{}:{}", it.host, it.port));
         let id = random::random_uuid();
-        let record = owner::mark_record(list, id, self.links.node, &address);
-        let offset = self.list.write((list, MARK_PARTITION), &[record]).await?;
-        Ok(Mark {
-            list,
+        let record = owner::token_record(list, id, self.links.node, &address);
+        let offset = self.list.write((list, TOKEN_PARTITION), &[record]).await?;
+        Ok(FencingToken {
+            topic_id: list,
             offset,
             id,
             written_ms: clock::wall_ms(),
@@ -449,12 +452,12 @@ impl TieredStorage {
 
     /// Waits for the list, which has no leader just after a start or after its creation, and for other
     /// brokers that renew the mark at the same time.
-    pub(crate) async fn check_and_renew_mark(&self) -> Result<Permit, Fault> {
+    pub(crate) async fn check_and_renew_token(&self) -> Result<Permit, Fault> {
         let attempt = || async {
             let mut verdicts = self.ownership.verdicts.lock().await;
             let begun = clock::now();
-            let checked = self.check_mark(&mut verdicts).await?;
-            self.renew_mark(&checked, &mut verdicts).await?;
+            let checked = self.check_token(&mut verdicts).await?;
+            self.renew_token(&checked, &mut verdicts).await?;
             let permit = self.permit_of(&checked);
             verdicts.last = Some((begun, Ok(permit)));
             Ok(permit)

@@ -20,7 +20,7 @@ use std::time::Duration;
 
 use serde_json::{Map, Value, json};
 
-use crate::owner::Mark;
+use crate::owner::FencingToken;
 use barnabas_base::NodeId;
 use barnabas_base::murmur2::murmur2;
 use barnabas_config::BrokerConfig;
@@ -34,7 +34,7 @@ const BROKERS_MAX: usize = 32;
 
 /// Where a broker runs, as hashes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Place {
+pub struct Fingerprint {
     /// The id of its metadata directory. A copy repeats that, and a new disk does not.
     directory: u32,
     /// The identity of a file in that directory, which a copy does not repeat.
@@ -42,11 +42,11 @@ pub struct Place {
     host: u32,
 }
 
-type Brokers = BTreeMap<NodeId, Place>;
+type Brokers = BTreeMap<NodeId, Fingerprint>;
 
 /// The places of the brokers that use a store.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Places {
+pub struct Clusters {
     /// The cluster that has written the last mark.
     brokers: Brokers,
     pub other: Option<OtherCluster>,
@@ -56,7 +56,7 @@ pub struct Places {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct OtherCluster {
     /// Its last mark.
-    pub mark: Mark,
+    pub token: FencingToken,
     brokers: Brokers,
     /// When the two have parted.
     pub since_ms: i64,
@@ -86,8 +86,8 @@ pub enum Sharing {
 /// The store before a broker, and the cluster with it, may have moved.
 #[derive(Clone, Copy)]
 pub(crate) struct Former<'a> {
-    pub(crate) mark: Mark,
-    pub(crate) places: &'a Places,
+    pub(crate) token: FencingToken,
+    pub(crate) clusters: &'a Clusters,
     /// When the broker has first compared itself with them.
     pub(crate) found_ms: i64,
 }
@@ -108,7 +108,7 @@ impl Wait {
     }
 }
 
-impl Place {
+impl Fingerprint {
     /// Blocks on disk I/O.
     pub fn find(metadata_dir: &Path, host: &str) -> Result<Self, String> {
         let file = metadata_dir.join(META_PROPERTIES);
@@ -128,7 +128,7 @@ impl Place {
     }
 }
 
-impl Places {
+impl Clusters {
     pub fn sharing(&self, wait: Wait) -> Option<Sharing> {
         let other = self.other.as_ref()?;
         if other.has_returned {
@@ -143,7 +143,7 @@ impl Places {
     /// original needs the store.
     pub(crate) fn with_broker(
         &self,
-        (node, place): (NodeId, Place),
+        (node, fingerprint): (NodeId, Fingerprint),
         former: Option<Former<'_>>,
         wait: Wait,
         is_registered: &dyn Fn(NodeId) -> bool,
@@ -151,28 +151,28 @@ impl Places {
         let mut next = self.clone();
         next.other.take_if(|_| self.sharing(wait).is_none());
         let has_stayed = |it: &mut OtherCluster| {
-            !it.has_returned && !it.follows_another && it.has_broker(node, place)
+            !it.has_returned && !it.follows_another && it.has_broker(node, fingerprint)
         };
         let left = self
             .brokers
             .get(&node)
-            .filter(|it| place.has_moved_from(**it));
+            .filter(|it| fingerprint.has_moved_from(**it));
         if let Some(mut same) = next.other.take_if(has_stayed) {
             same.brokers.append(&mut next.brokers);
             next.brokers = same.brokers;
         } else if let Some(left) = left {
             // A node whose host changes at each start must delete at times, so only a further copy
             // begins a new wait where one has been running.
-            let is_copy = left.files != place.files;
+            let is_copy = left.files != fingerprint.files;
             let begins = self
                 .other
                 .as_ref()
                 .is_none_or(|it| is_copy && !it.has_returned);
             if let Some(former) = former.filter(|_| begins && wait.delay_ms > 0) {
-                let brokers = former.places.brokers.clone();
+                let brokers = former.clusters.brokers.clone();
                 next.brokers.retain(|id, it| brokers.get(id) != Some(it));
                 next.other = Some(OtherCluster {
-                    mark: former.mark,
+                    token: former.token,
                     brokers,
                     since_ms: former.found_ms,
                     has_returned: false,
@@ -183,7 +183,7 @@ impl Places {
                 next.brokers.clear();
             }
         }
-        next.brokers.insert(node, place);
+        next.brokers.insert(node, fingerprint);
         if next.brokers.len() > BROKERS_MAX {
             next.brokers.retain(|id, _| is_registered(*id));
             next.brokers = next.brokers.into_iter().take(BROKERS_MAX).collect();
@@ -192,15 +192,19 @@ impl Places {
     }
 
     /// The places after the two clusters have changed roles, if this broker is of the other one.
-    pub(crate) fn after_return(&self, (node, place): (NodeId, Place), last: Mark) -> Option<Self> {
+    pub(crate) fn after_return(
+        &self,
+        (node, fingerprint): (NodeId, Fingerprint),
+        last: FencingToken,
+    ) -> Option<Self> {
         let other = self
             .other
             .as_ref()
-            .filter(|it| it.has_broker(node, place))?;
+            .filter(|it| it.has_broker(node, fingerprint))?;
         Some(Self {
             brokers: other.brokers.clone(),
             other: Some(OtherCluster {
-                mark: last,
+                token: last,
                 brokers: self.brokers.clone(),
                 since_ms: other.since_ms,
                 has_returned: true,
@@ -210,13 +214,17 @@ impl Places {
     }
 
     /// The places of the only cluster that remains, whose list has some of the marks.
-    pub fn after_take_over(&self, last: Option<Mark>, has_mark: &dyn Fn(Mark) -> bool) -> Self {
+    pub fn after_take_over(
+        &self,
+        last: Option<FencingToken>,
+        has_token: &dyn Fn(FencingToken) -> bool,
+    ) -> Self {
         let other = self
             .other
             .as_ref()
-            .filter(|it| it.has_returned && has_mark(it.mark));
+            .filter(|it| it.has_returned && has_token(it.token));
         let brokers = match other {
-            _ if last.is_some_and(has_mark) => self.brokers.clone(),
+            _ if last.is_some_and(has_token) => self.brokers.clone(),
             Some(other) => other.brokers.clone(),
             None => Brokers::new(),
         };
@@ -227,9 +235,9 @@ impl Places {
     }
 
     /// Whether a broker with these very files is in the cluster that has written the last mark.
-    pub fn has_files_of(&self, place: Place) -> bool {
+    pub fn has_files_of(&self, fingerprint: Fingerprint) -> bool {
         let mut named = self.brokers.values();
-        named.any(|it| (it.directory, it.files) == (place.directory, place.files))
+        named.any(|it| (it.directory, it.files) == (fingerprint.directory, fingerprint.files))
     }
 
     /// Takes them from the fields of an owner object, which may have none.
@@ -237,7 +245,7 @@ impl Places {
         let other = match fields.get("other") {
             None => None,
             Some(other) => Some(OtherCluster {
-                mark: Mark::parse(&other["mark"])?,
+                token: FencingToken::parse(&other["mark"])?,
                 brokers: parse_brokers(&other["brokers"])?,
                 since_ms: other["since_ms"].as_i64()?,
                 has_returned: other["has_returned"].as_bool()?,
@@ -254,7 +262,7 @@ impl Places {
         }
         if let Some(other) = &self.other {
             fields["other"] = json!({
-                "mark": other.mark.to_json(),
+                "mark": other.token.to_json(),
                 "brokers": brokers_to_json(&other.brokers),
                 "since_ms": other.since_ms,
                 "has_returned": other.has_returned,
@@ -265,8 +273,8 @@ impl Places {
 }
 
 impl OtherCluster {
-    fn has_broker(&self, node: NodeId, place: Place) -> bool {
-        self.brokers.get(&node) == Some(&place)
+    fn has_broker(&self, node: NodeId, fingerprint: Fingerprint) -> bool {
+        self.brokers.get(&node) == Some(&fingerprint)
     }
 }
 
@@ -275,20 +283,21 @@ fn parse_brokers(brokers: &Value) -> Option<Brokers> {
         return Some(Brokers::new());
     }
     let hash = |value: &Value| u32::try_from(value.as_u64()?).ok();
-    let broker = |(id, place): (&String, &Value)| {
-        let place = Place {
-            directory: hash(&place[0])?,
-            files: hash(&place[1])?,
-            host: hash(&place[2])?,
+    let broker = |(id, fingerprint): (&String, &Value)| {
+        let fingerprint = Fingerprint {
+            directory: hash(&fingerprint[0])?,
+            files: hash(&fingerprint[1])?,
+            host: hash(&fingerprint[2])?,
         };
-        Some((NodeId(id.parse().ok()?), place))
+        Some((NodeId(id.parse().ok()?), fingerprint))
     };
     brokers.as_object()?.iter().map(broker).collect()
 }
 
 fn brokers_to_json(brokers: &Brokers) -> Value {
-    let broker =
-        |(id, it): (&NodeId, &Place)| (id.to_string(), json!([it.directory, it.files, it.host]));
+    let broker = |(id, it): (&NodeId, &Fingerprint)| {
+        (id.to_string(), json!([it.directory, it.files, it.host]))
+    };
     Value::Object(Map::from_iter(brokers.iter().map(broker)))
 }
 
@@ -305,17 +314,17 @@ mod tests {
     /// The places in an owner object, the number of its marks, and the time.
     #[derive(Default)]
     struct Story {
-        places: Places,
-        marks: i64,
+        clusters: Clusters,
+        tokens: i64,
         now_ms: i64,
     }
 
-    fn broker(node: i32, files: u32) -> (NodeId, Place) {
+    fn broker(node: i32, files: u32) -> (NodeId, Fingerprint) {
         let directory = node.unsigned_abs();
         let host = u32::MAX;
         (
             NodeId(node),
-            Place {
+            Fingerprint {
                 directory,
                 files,
                 host,
@@ -323,13 +332,19 @@ mod tests {
         )
     }
 
-    fn on_host((node, place): (NodeId, Place), host: u32) -> (NodeId, Place) {
-        (node, Place { host, ..place })
+    fn on_host((node, fingerprint): (NodeId, Fingerprint), host: u32) -> (NodeId, Fingerprint) {
+        (
+            node,
+            Fingerprint {
+                host,
+                ..fingerprint
+            },
+        )
     }
 
-    fn mark(offset: i64) -> Mark {
-        Mark {
-            list: TopicId(Uuid::ONE),
+    fn token(offset: i64) -> FencingToken {
+        FencingToken {
+            topic_id: TopicId(Uuid::ONE),
             offset,
             id: Uuid([2; 16]),
             written_ms: i64::MAX,
@@ -339,7 +354,7 @@ mod tests {
     impl Story {
         fn of_three_brokers() -> Self {
             let mut story = Self::default();
-            (1..=3).for_each(|node| story.marks(broker(node, HOME)));
+            (1..=3).for_each(|node| story.tokens(broker(node, HOME)));
             assert_eq!(story.sharing(), None);
             story
         }
@@ -350,38 +365,42 @@ mod tests {
             Wait { now_ms, delay_ms }
         }
 
-        fn marks(&mut self, broker: (NodeId, Place)) {
-            self.marks_after(broker, (&self.places.clone(), self.marks));
+        fn tokens(&mut self, broker: (NodeId, Fingerprint)) {
+            self.marks_after(broker, (&self.clusters.clone(), self.tokens));
         }
 
         /// A broker writes its mark that has found these places and this mark at its start.
-        fn marks_after(&mut self, broker: (NodeId, Place), (places, offset): (&Places, i64)) {
+        fn marks_after(
+            &mut self,
+            broker: (NodeId, Fingerprint),
+            (clusters, offset): (&Clusters, i64),
+        ) {
             let former = Some(Former {
-                mark: mark(offset),
-                places,
+                token: token(offset),
+                clusters,
                 found_ms: self.now_ms,
             });
             self.stores(
-                self.places
+                self.clusters
                     .with_broker(broker, former, self.wait(), &|it| it.0 != 2),
             );
         }
 
-        fn returns(&mut self, broker: (NodeId, Place)) -> bool {
-            let places = self.places.after_return(broker, mark(self.marks));
-            places.map(|it| self.stores(it)).is_some()
+        fn returns(&mut self, broker: (NodeId, Fingerprint)) -> bool {
+            let clusters = self.clusters.after_return(broker, token(self.tokens));
+            clusters.map(|it| self.stores(it)).is_some()
         }
 
-        fn stores(&mut self, places: Places) {
+        fn stores(&mut self, clusters: Clusters) {
             let mut fields = json!({});
-            places.add_to(&mut fields);
-            assert_eq!(Places::parse(&fields).as_ref(), Some(&places));
-            self.places = places;
-            self.marks = self.marks + 1;
+            clusters.add_to(&mut fields);
+            assert_eq!(Clusters::parse(&fields).as_ref(), Some(&clusters));
+            self.clusters = clusters;
+            self.tokens = self.tokens + 1;
         }
 
         fn sharing(&self) -> Option<Sharing> {
-            self.places.sharing(self.wait())
+            self.clusters.sharing(self.wait())
         }
     }
 
@@ -393,11 +412,11 @@ mod tests {
     #[test]
     fn a_moved_cluster_waits_and_then_forgets_its_original() {
         let mut story = Story::of_three_brokers();
-        (1..=3).for_each(|node| story.marks(broker(node, AWAY)));
+        (1..=3).for_each(|node| story.tokens(broker(node, AWAY)));
         assert_eq!(story.sharing(), moved(1000));
-        assert_eq!(story.places.other.as_ref().unwrap().mark, mark(3));
+        assert_eq!(story.clusters.other.as_ref().unwrap().token, token(3));
         story.now_ms = 1000;
-        story.marks(broker(2, AWAY));
+        story.tokens(broker(2, AWAY));
         assert_eq!(story.sharing(), None);
         assert!(!story.returns(broker(1, HOME)));
     }
@@ -407,7 +426,7 @@ mod tests {
         let mut story = Story::of_three_brokers();
         for (now_ms, sharing) in [(0, moved(1000)), (600, moved(400)), (1200, None)] {
             story.now_ms = now_ms.into();
-            (1..=3).for_each(|node| story.marks(on_host(broker(node, HOME), now_ms)));
+            (1..=3).for_each(|node| story.tokens(on_host(broker(node, HOME), now_ms)));
             assert_eq!(story.sharing(), sharing);
         }
     }
@@ -415,9 +434,9 @@ mod tests {
     #[test]
     fn a_copy_of_a_moved_cluster_waits_for_that_one() {
         let mut story = Story::of_three_brokers();
-        story.marks(broker(1, AWAY));
+        story.tokens(broker(1, AWAY));
         story.now_ms = 900;
-        story.marks(broker(1, AWAY + 1));
+        story.tokens(broker(1, AWAY + 1));
         assert_eq!(story.sharing(), moved(1000));
         assert!(story.returns(broker(1, AWAY)));
     }
@@ -425,33 +444,33 @@ mod tests {
     #[test]
     fn the_move_of_one_broker_does_not_end_the_wait_of_a_copy() {
         let mut story = Story::of_three_brokers();
-        (1..=3).for_each(|node| story.marks(broker(node, AWAY)));
-        story.marks(broker(1, AWAY + 1));
-        story.marks(broker(2, AWAY));
+        (1..=3).for_each(|node| story.tokens(broker(node, AWAY)));
+        story.tokens(broker(1, AWAY + 1));
+        story.tokens(broker(2, AWAY));
         assert_eq!(story.sharing(), moved(1000));
     }
 
     #[test]
     fn a_new_broker_of_a_copy_does_not_count_as_one_that_has_stayed() {
         let mut story = Story::of_three_brokers();
-        let at_start = story.places.clone();
-        story.marks(broker(4, AWAY));
+        let at_start = story.clusters.clone();
+        story.tokens(broker(4, AWAY));
         story.marks_after(broker(1, AWAY), (&at_start, 3));
-        story.marks(broker(4, AWAY));
+        story.tokens(broker(4, AWAY));
         assert_eq!(story.sharing(), moved(1000));
-        assert_eq!(story.places.other.as_ref().unwrap().mark, mark(3));
+        assert_eq!(story.clusters.other.as_ref().unwrap().token, token(3));
     }
 
     #[test]
     fn a_take_over_keeps_the_places_of_the_cluster_that_remains() {
         let mut story = Story::of_three_brokers();
-        story.marks(broker(1, AWAY));
+        story.tokens(broker(1, AWAY));
         story.returns(broker(1, HOME));
         let remaining = |own: i64| {
-            let places = story
-                .places
-                .after_take_over(Some(mark(5)), &|it| it.offset == own);
-            [HOME, AWAY].map(|it| places.brokers.get(&NodeId(1)) == Some(&broker(1, it).1))
+            let clusters = story
+                .clusters
+                .after_take_over(Some(token(5)), &|it| it.offset == own);
+            [HOME, AWAY].map(|it| clusters.brokers.get(&NodeId(1)) == Some(&broker(1, it).1))
         };
         assert_eq!(
             [5, 4, 3].map(remaining),
@@ -462,48 +481,48 @@ mod tests {
     #[test]
     fn a_broker_that_has_stayed_ends_the_wait() {
         let mut story = Story::of_three_brokers();
-        story.marks(broker(1, AWAY));
+        story.tokens(broker(1, AWAY));
         assert_eq!(story.sharing(), moved(1000));
         for (node, site) in [(3, HOME), (1, AWAY), (2, HOME)] {
-            story.marks(broker(node, site));
+            story.tokens(broker(node, site));
             assert_eq!(story.sharing(), None);
         }
-        story.marks(broker(2, AWAY));
+        story.tokens(broker(2, AWAY));
         assert_eq!(story.sharing(), moved(1000));
     }
 
     #[test]
     fn a_new_disk_or_broker_is_no_move() {
         let mut story = Story::of_three_brokers();
-        story.marks((NodeId(1), broker(7, AWAY).1));
-        story.marks(broker(4, AWAY));
+        story.tokens((NodeId(1), broker(7, AWAY).1));
+        story.tokens(broker(4, AWAY));
         assert_eq!(story.sharing(), None);
     }
 
     #[test]
     fn two_clusters_share_a_store_for_ever_once_the_original_has_returned() {
         let mut story = Story::of_three_brokers();
-        story.marks(broker(1, AWAY));
+        story.tokens(broker(1, AWAY));
         assert!(!story.returns(broker(1, AWAY + 1)));
         assert!(story.returns(broker(2, HOME)));
         story.now_ms = i64::MAX;
-        story.marks(broker(1, HOME));
+        story.tokens(broker(1, HOME));
         assert!(story.returns(broker(1, AWAY)));
-        story.marks(broker(2, AWAY));
+        story.tokens(broker(2, AWAY));
         assert_eq!(story.sharing(), Some(Sharing::Shared));
     }
 
     #[test]
     fn the_owner_object_of_a_large_cluster_can_be_read() {
         let mut story = Story::default();
-        story.marks(broker(2, HOME));
+        story.tokens(broker(2, HOME));
         for site in [u32::MAX, u32::MAX - 1] {
-            (i32::MAX - 100..i32::MAX).for_each(|node| story.marks(broker(node, site)));
+            (i32::MAX - 100..i32::MAX).for_each(|node| story.tokens(broker(node, site)));
         }
-        let other = story.places.other.as_ref().unwrap();
+        let other = story.clusters.other.as_ref().unwrap();
         assert!(!other.brokers.contains_key(&NodeId(2)));
-        let mut owner = Owner::new(&"c".repeat(255), Uuid::ONE, Usage::Marked(mark(i64::MAX)));
-        owner.places = story.places;
+        let mut owner = Owner::new(&"c".repeat(255), Uuid::ONE, Usage::InUse(token(i64::MAX)));
+        owner.clusters = story.clusters;
         assert!((owner.to_json().len() as u64) < OWNER_BYTES_MAX);
     }
 }

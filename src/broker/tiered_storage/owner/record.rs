@@ -17,7 +17,7 @@ use crate::list::record::{
 };
 use crate::list::state::ListState;
 use crate::objects::{self, MANIFEST, Objects, damaged};
-use crate::owner::Places;
+use crate::owner::Clusters;
 use crate::store::StoreError;
 use barnabas_base::murmur2::murmur2;
 use barnabas_base::{NodeId, TopicId, Uuid};
@@ -27,9 +27,9 @@ use barnabas_os::clock;
 pub const OWNER_KEY: &str = "barnabas/owner";
 pub(crate) const OWNER_BYTES_MAX: u64 = 4096;
 /// The partition of the list with the records of marks.
-pub const MARK_PARTITION: i32 = 0;
+pub const TOKEN_PARTITION: i32 = 0;
 /// The custom metadata of such a record, before the address of its broker.
-const MARK_PREFIX: &str = "barnabas: mark of ";
+const TOKEN_PREFIX: &str = "barnabas: mark of ";
 
 /// Why a cluster only reads from a store that names it, and the way out.
 pub const BEHIND: &str = "it was last written by another cluster with the same id, or by this one after \
@@ -41,7 +41,7 @@ pub struct Owner {
     pub cluster_id: String,
     pub store_id: Uuid,
     pub usage: Usage,
-    pub places: Places,
+    pub clusters: Clusters,
     /// The object as it was read, which is the condition of its replacement.
     stored: Bytes,
 }
@@ -52,31 +52,31 @@ pub enum Usage {
     Unknown,
     /// The owner has no list, so it relies on nothing in the store.
     Unused,
-    Marked(Mark),
+    InUse(FencingToken),
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Mark {
+pub struct FencingToken {
     /// The id of the topic with the list, and the offset of the record in it.
-    pub list: TopicId,
+    pub topic_id: TopicId,
     pub offset: i64,
     pub id: Uuid,
     pub written_ms: i64,
 }
 
 impl Usage {
-    pub fn mark(self) -> Option<Mark> {
+    pub fn token(self) -> Option<FencingToken> {
         match self {
-            Self::Marked(mark) => Some(mark),
+            Self::InUse(token) => Some(token),
             Self::Unknown | Self::Unused => None,
         }
     }
 }
 
-impl Mark {
+impl FencingToken {
     pub(crate) fn parse(fields: &Value) -> Option<Self> {
         Some(Self {
-            list: TopicId(parse_id(&fields["list_id"])?),
+            topic_id: TopicId(parse_id(&fields["list_id"])?),
             offset: fields["offset"]
                 .as_i64()
                 .filter(|it| (0..i64::MAX).contains(it))?,
@@ -87,7 +87,7 @@ impl Mark {
 
     pub(crate) fn to_json(self) -> Value {
         json!({
-            "list_id": self.list.to_string(),
+            "list_id": self.topic_id.to_string(),
             "offset": self.offset,
             "id": self.id.to_string(),
             "written_at_ms": self.written_ms,
@@ -101,7 +101,7 @@ impl Owner {
             cluster_id: cluster_id.to_owned(),
             store_id,
             usage,
-            places: Places::default(),
+            clusters: Clusters::default(),
             stored: Bytes::new(),
         }
     }
@@ -124,13 +124,13 @@ impl Owner {
         let usage = match fields.get("mark") {
             None => Usage::Unknown,
             Some(Value::Null) => Usage::Unused,
-            Some(mark) => Usage::Marked(Mark::parse(mark)?),
+            Some(token) => Usage::InUse(FencingToken::parse(token)?),
         };
         Some(Self {
             cluster_id: fields["cluster_id"].as_str()?.to_owned(),
             store_id: parse_id(&fields["store_id"])?,
             usage,
-            places: Places::parse(&fields)?,
+            clusters: Clusters::parse(&fields)?,
             stored: Bytes::copy_from_slice(bytes),
         })
     }
@@ -155,10 +155,10 @@ impl Owner {
         &self,
         objects: &Objects,
         usage: Usage,
-        places: Places,
+        clusters: Clusters,
     ) -> Result<bool, Fault> {
         let next = Self {
-            places,
+            clusters,
             ..Self::new(&self.cluster_id, self.store_id, usage)
         };
         let replaced = objects.replace(OWNER_KEY, self.stored.clone(), next.to_json().into());
@@ -176,9 +176,9 @@ impl Owner {
         objects: &Objects,
         cluster_id: &str,
         store_id: Uuid,
-        mark: Mark,
+        token: FencingToken,
     ) -> Result<(), Fault> {
-        let next = Self::new(cluster_id, store_id, Usage::Marked(mark))
+        let next = Self::new(cluster_id, store_id, Usage::InUse(token))
             .to_json()
             .into();
         match Self::read(objects).await {
@@ -194,16 +194,16 @@ impl Owner {
         match self.usage {
             Usage::Unknown => {}
             Usage::Unused => fields["mark"] = Value::Null,
-            Usage::Marked(mark) => fields["mark"] = mark.to_json(),
+            Usage::InUse(token) => fields["mark"] = token.to_json(),
         }
-        self.places.add_to(&mut fields);
+        self.clusters.add_to(&mut fields);
         fields.to_string()
     }
 
     /// The last marks of the clusters that use the store.
-    pub fn marks(&self) -> impl Iterator<Item = Mark> {
-        let of_other = self.places.other.as_ref().map(|it| it.mark);
-        self.usage.mark().into_iter().chain(of_other)
+    pub fn tokens(&self) -> impl Iterator<Item = FencingToken> {
+        let of_other = self.clusters.other.as_ref().map(|it| it.token);
+        self.usage.token().into_iter().chain(of_other)
     }
 }
 
@@ -223,30 +223,30 @@ pub(crate) fn id_of_bucket(cluster_id: &str, endpoint: &str, url: &str) -> Uuid 
 }
 
 /// The record of a mark. It updates a segment that does not exist, which every reader ignores.
-pub fn mark_record(list: TopicId, id: Uuid, broker: NodeId, address: &str) -> ListRecord {
+pub fn token_record(list: TopicId, id: Uuid, broker: NodeId, address: &str) -> ListRecord {
     ListRecord::Update(RemoteLogSegmentMetadataUpdateRecord {
         remote_log_segment_id: RemoteLogSegmentIdEntry {
             topic_id_partition: TopicIdPartitionEntry {
                 name: REMOTE_LOG_METADATA_TOPIC.to_owned(),
                 id: list,
-                partition: MARK_PARTITION,
+                partition: TOKEN_PARTITION,
             },
             id,
         },
         broker_id: broker,
         event_timestamp_ms: clock::wall_ms(),
-        custom_metadata: Some(Bytes::from(format!("{MARK_PREFIX}{address}"))),
+        custom_metadata: Some(Bytes::from(format!("{TOKEN_PREFIX}{address}"))),
         remote_log_segment_state: record::COPY_FINISHED,
     })
 }
 
 /// The id of a mark and the address of its broker, if this is such a record.
-pub(crate) fn parse_mark(record: &ListRecord) -> Option<(Uuid, &str)> {
+pub(crate) fn parse_token(record: &ListRecord) -> Option<(Uuid, &str)> {
     let ListRecord::Update(update) = record else {
         return None;
     };
     let text = str::from_utf8(update.custom_metadata.as_deref()?).ok()?;
-    let address = text.strip_prefix(MARK_PREFIX)?;
+    let address = text.strip_prefix(TOKEN_PREFIX)?;
     Some((update.remote_log_segment_id.id, address))
 }
 
@@ -287,13 +287,13 @@ mod tests {
 
     #[test]
     fn each_usage_is_read_back() {
-        let mark = Mark {
-            list: TopicId(Uuid([1; 16])),
+        let token = FencingToken {
+            topic_id: TopicId(Uuid([1; 16])),
             offset: 7,
             id: Uuid([2; 16]),
             written_ms: 9,
         };
-        for usage in [Usage::Unknown, Usage::Unused, Usage::Marked(mark)] {
+        for usage in [Usage::Unknown, Usage::Unused, Usage::InUse(token)] {
             let json = Owner::new("c", Uuid::ONE, usage).to_json();
             let read = Owner::parse(json.as_bytes()).unwrap();
             assert_eq!((read.usage, read.to_json()), (usage, json));
@@ -317,16 +317,16 @@ mod tests {
         let mount_point = parent.path().join("store");
         fs::rename(&mount_point, parent.path().join("away")).unwrap();
         fs::create_dir(&mount_point).unwrap();
-        let replaced = owner.replace(&objects, Usage::Unused, Places::default());
+        let replaced = owner.replace(&objects, Usage::Unused, Clusters::default());
         assert!(replaced.await.is_err());
         assert_eq!(Disk.list(&mount_point).unwrap(), []);
     }
 
     #[test]
     fn a_mark_changes_no_segment() {
-        let record = mark_record(TopicId(Uuid::ONE), Uuid([2; 16]), NodeId(1), "host:1");
+        let record = token_record(TopicId(Uuid::ONE), Uuid([2; 16]), NodeId(1), "host:1");
         let decoded = ListRecord::decode(&record.encode()).unwrap();
-        assert_eq!(parse_mark(&decoded), Some((Uuid([2; 16]), "host:1")));
+        assert_eq!(parse_token(&decoded), Some((Uuid([2; 16]), "host:1")));
         let mut state = ListState::default();
         state.apply(&decoded, 0);
         assert_eq!(state, ListState::default());

@@ -15,7 +15,7 @@ use crate::storage::TieredStorage;
 use barnabas_os::clock;
 
 /// Each mark stays in the list, so appends to partitions renew it only after this many rounds.
-const ROUNDS_BETWEEN_MARKS: u64 = 10;
+const ROUNDS_BETWEEN_RENEWALS: u64 = 10;
 /// The first check may come before the broker that has started writes its place.
 const CHECKS_AFTER_START: u8 = 2;
 /// How often an idle original looks for a copy that waits for it.
@@ -23,8 +23,8 @@ const CHECKS_IN_MOVE_DELAY: u32 = 7;
 
 impl TieredStorage {
     /// Renews the mark when it is due. `round` signals each round of the other jobs.
-    pub(crate) async fn keep_mark(&self, round: &Notify) {
-        let due = &self.ownership.is_mark_due;
+    pub(crate) async fn keep_token(&self, round: &Notify) {
+        let due = &self.ownership.is_renewal_due;
         let mut metadata = self.links.metadata.clone();
         let mut list = self.list_id();
         let mut ends = self.sum_of_log_ends();
@@ -52,7 +52,7 @@ impl TieredStorage {
             let former_list = std::mem::replace(&mut list, self.list_id());
             let mut has_changed = due.swap(false, Ordering::Relaxed) || former_list != list;
             let mut may_have_moved = false;
-            if has_changed || rounds >= ROUNDS_BETWEEN_MARKS {
+            if has_changed || rounds >= ROUNDS_BETWEEN_RENEWALS {
                 let former_ends = std::mem::replace(&mut ends, self.sum_of_log_ends());
                 has_changed = has_changed || former_ends != ends;
                 rounds = 0;
@@ -69,7 +69,7 @@ impl TieredStorage {
                     && (checks > 0 || is_overdue || self.last_shared_permit().await.is_some());
             }
             let checked = if has_changed {
-                Box::pin(self.check_and_renew_mark()).await
+                Box::pin(self.check_and_renew_token()).await
             } else if may_have_moved {
                 self.permit().await
             } else {

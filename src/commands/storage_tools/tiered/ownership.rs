@@ -7,7 +7,7 @@ use super::survey::Survey;
 use barnabas_base::NodeId;
 use barnabas_os::{clock, random};
 use barnabas_tiered_storage::objects;
-use barnabas_tiered_storage::owner::{MARK_PARTITION, Mark, Owner, Usage, mark_record};
+use barnabas_tiered_storage::owner::{FencingToken, Owner, TOKEN_PARTITION, Usage, token_record};
 
 const REPLACE_ATTEMPTS: usize = 20;
 const RETRY_DELAY: Duration = Duration::from_millis(200);
@@ -44,10 +44,10 @@ pub(super) async fn take_over(survey: &mut Survey, former: &Owner) -> Result<(),
         None => Usage::Unused,
         Some((list, _)) => {
             let id = random::random_uuid();
-            let record = mark_record(list, id, NodeId(-1), "");
-            Usage::Marked(Mark {
-                list,
-                offset: survey.cluster.append(MARK_PARTITION, &[record]).await?,
+            let record = token_record(list, id, NodeId(-1), "");
+            Usage::InUse(FencingToken {
+                topic_id: list,
+                offset: survey.cluster.append(TOKEN_PARTITION, &[record]).await?,
                 id,
                 written_ms: clock::wall_ms(),
             })
@@ -56,10 +56,10 @@ pub(super) async fn take_over(survey: &mut Survey, former: &Owner) -> Result<(),
     // The brokers of this cluster may renew their mark meanwhile.
     for _ in 0..REPLACE_ATTEMPTS {
         let current = read_owner_again(survey, former).await?;
-        let has_mark = |it| survey.list.has_mark(it);
+        let has_token = |it| survey.list.has_token(it);
         let places = current
-            .places
-            .after_take_over(current.usage.mark(), &has_mark);
+            .clusters
+            .after_take_over(current.usage.token(), &has_token);
         let replaced = current.replace(&survey.objects, usage, places).await;
         if replaced.map_err(|why| format!("{} cannot be taken over: {why}", survey.store))? {
             return Ok(());
@@ -81,8 +81,9 @@ async fn read_owner_again(survey: &mut Survey, former: &Owner) -> Result<Owner, 
         .filter(|it| it.store_id == former.store_id)
         .ok_or_else(|| format!("{store} is no longer the store of the plan; check its mount"))?;
     survey.cluster.read_list(&mut survey.list).await?;
-    let is_known = |it: Mark| survey.list.has_mark(it) || former.marks().any(|old| old == it);
-    if !current.marks().all(is_known) {
+    let is_known =
+        |it: FencingToken| survey.list.has_token(it) || former.tokens().any(|old| old == it);
+    if !current.tokens().all(is_known) {
         return Err(format!(
             "the other cluster still writes to {store}: stop it first"
         ));

@@ -105,12 +105,15 @@ impl Survey {
     /// Why the cluster deletes nothing, although it is not behind the store.
     pub(super) fn sharing(&self) -> Option<Sharing> {
         let owner = self.owner.as_ref().filter(|_| !self.is_behind)?;
-        owner.places.sharing(Wait::now(&self.config))
+        owner.clusters.sharing(Wait::now(&self.config))
     }
 
     /// Whether an unlisted segment was uploaded by a cluster that shares the store with this one.
     pub(super) fn is_of_other_cluster(&self, segment: &RemoteSegment) -> bool {
-        let other = self.owner.as_ref().and_then(|it| it.places.other.as_ref());
+        let other = self
+            .owner
+            .as_ref()
+            .and_then(|it| it.clusters.other.as_ref());
         self.sharing() == Some(Sharing::Shared)
             && other.is_some_and(|it| segment.started_ms >= it.since_ms)
     }
@@ -122,7 +125,7 @@ impl Survey {
         let owner = Owner::read(&objects).await;
         let owner = owner.map_err(|why| format!("{location} cannot be read: {why}"))?;
         let mut is_wait_unknown = false;
-        if owner.as_ref().is_some_and(|it| it.places.other.is_some()) {
+        if owner.as_ref().is_some_and(|it| it.clusters.other.is_some()) {
             // The wait after a move lasts as long as any broker keeps it.
             let delays = cluster.broker_values(MOVE_DELAY_OPTION).await?;
             match delays.iter().filter_map(|it| it.parse().ok()).max() {

@@ -186,13 +186,13 @@ fn describe_topics(survey: &Survey, goal: Goal) -> String {
 fn describe_owner(survey: &Survey, owner: &Owner) -> String {
     let store = &survey.store;
     match owner.usage {
-        Usage::Marked(mark) if survey.is_behind => {
+        Usage::InUse(mark) if survey.is_behind => {
             let age = time(clock::wall_ms().saturating_sub(mark.written_ms).max(0) as f64 / 1000.0);
             format!(
                 "Take {store} from the cluster that has used it {age} ago. That one must be gone for good.\n"
             )
         }
-        Usage::Marked(_) | Usage::Unknown | Usage::Unused => {
+        Usage::InUse(_) | Usage::Unknown | Usage::Unused => {
             format!(
                 "Take {store} from any other cluster with this id. That one must be gone for good.\n"
             )
