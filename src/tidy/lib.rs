@@ -62,6 +62,9 @@ const PURE_MODULES: &[&str] = &[
     "backup/saving/compaction.rs",
     "tiered_storage/cover.rs",
     "tiered_storage/list/state.rs",
+    "tiered_storage/owner/clusters.rs",
+    "tiered_storage/owner/machine.rs",
+    "tiered_storage/owner/record.rs",
     "tiered_storage/plan.rs",
 ];
 const IMPURE_WORDS: &[&str] = &["tokio::", ".await", "barnabas_os"];

@@ -1,5 +1,5 @@
-//! What the backup needs of tiered storage. Its cuts name remote segments instead of copying them, so the
-//! objects of a segment stay for as long as a cut may name it.
+//! What the backup needs of tiered storage. Its cuts name remote segments instead of copying them,
+//! so the objects of a segment stay for as long as a cut may name it.
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -17,7 +17,6 @@ use crate::list::record::TopicIdPartitionEntry;
 use crate::list::state::RemoteSegment;
 use crate::objects::{self, LOG, Objects};
 use crate::owner::FencingToken;
-use crate::owner::Sharing;
 use crate::storage::TieredStorage;
 use barnabas_base::Uuid;
 use barnabas_log::leader_epochs::LeaderEpochs;
@@ -27,23 +26,20 @@ use barnabas_replica::partition::Partition;
 const TOKEN_TIMEOUT: Duration = Duration::from_secs(3);
 
 impl TieredStorage {
-    /// Checks that this broker may write to the backup, and returns the id of the store. Two clusters
-    /// can share the segments of a store, but not one series of cuts.
+    /// Checks that this broker may write to the backup, and returns the id of the store.
     pub fn permit_backup(&self, renews_token: bool) -> BoxFuture<'_, Result<Uuid, Fault>> {
         Box::pin(async move {
-            let permit = self.permit().await?;
-            if permit.sharing == Some(Sharing::Shared) {
-                return Err(Fault::Sharing(Sharing::Shared));
-            }
+            let store_id = self.permit().await?.for_backup()?;
             if renews_token {
-                // A list that lacks replicas takes no mark, and the backup is needed most then.
+                // No token can be appended while `__remote_log_metadata` lacks in-sync replicas.
+                // The backup is needed most at such a time, so it goes on without a renewal.
                 let _ = clock::timeout(TOKEN_TIMEOUT, self.check_and_renew_token()).await;
             }
-            Ok(permit.store_id)
+            Ok(store_id)
         })
     }
 
-    /// Whether the list of this cluster has a mark.
+    /// Whether this cluster's `__remote_log_metadata` has the record of a fencing token.
     pub async fn has_token(&self, token: FencingToken) -> Result<bool, Fault> {
         Ok(Box::pin(self.find_token(token)).await?.is_some())
     }

@@ -107,7 +107,7 @@ impl WholeList {
     pub fn apply_batches(&mut self, index: i32, bytes: &[u8]) -> Result<(), i64> {
         let mut remember = |record: &ListRecord| {
             self.tokens
-                .extend(owner::parse_token(record).map(|it| it.0));
+                .extend(owner::parse_token(record).map(|it| it.id));
             if let ListRecord::Segment(it) = record
                 && it.remote_log_segment_state == record::COPY_STARTED
             {

@@ -2,7 +2,7 @@
 
 use std::ops::Range;
 
-use crate::owner::Sharing;
+use crate::owner::{ReadOnly, Sharing};
 use crate::store::StoreError;
 use barnabas_replica::fault::PartitionFault;
 
@@ -15,8 +15,8 @@ pub enum Fault {
     #[error("{0}")]
     Owner(String),
     /// The store names this cluster, but this broker must not change it.
-    #[error("{0}")]
-    ReadOnly(String),
+    #[error(transparent)]
+    ReadOnly(ReadOnly),
     /// This broker may upload, but must not delete.
     #[error(transparent)]
     Sharing(Sharing),

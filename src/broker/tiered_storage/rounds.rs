@@ -15,7 +15,7 @@ use tokio::sync::{Notify, mpsc};
 
 use crate::fault::Fault;
 use crate::list::follower::{Freshness, PartitionKey};
-use crate::owner::{Owner, Usage};
+use crate::owner::Owner;
 use crate::storage::{Job, TieredStorage};
 use barnabas_base::logging::{error, info};
 use barnabas_config::remote_store::URL_OPTION;
@@ -53,14 +53,10 @@ impl TieredStorage {
         is_renewal_due.store(true, Ordering::Relaxed);
         let cause = match clock::timeout(START_TIMEOUT, find_owner).await {
             Ok(Ok(Some(owner))) => {
-                let accepted = self.accept_owner(&owner);
+                let accepted = self.start_with_owner(&owner).await;
                 accepted.map_err(|why| format!("{URL_OPTION}={store} cannot be used: {why}"))?;
-                let owner = self.ownership.at_start.get_or_init(|| owner);
                 if let Some(why) = self.read_only_reason() {
                     info!(%store, "tiered storage only reads, because {why}");
-                } else if owner.usage == Usage::Unused && self.list.topic().is_none() {
-                    is_renewal_due.store(false, Ordering::Relaxed);
-                    self.log_readiness();
                 }
                 return Ok(());
             }

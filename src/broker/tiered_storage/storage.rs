@@ -24,8 +24,8 @@ use crate::list::record::{
 use crate::list::state::RemoteSegment;
 use crate::list::transport::{REQUEST_TIMEOUT, Transport};
 use crate::objects::Objects;
-use crate::owner::Ownership;
-use crate::owner::{Fingerprint, Sharing};
+use crate::owner::OwnerChecks;
+use crate::owner::{Fingerprint, ReadOnly, Sharing};
 use crate::parts::PartBuffers;
 use crate::removal::TieredAtStart;
 use crate::stats::{Amount, CacheStats, Counter, PartitionStats, Traffic};
@@ -87,7 +87,7 @@ pub struct TieredStorage {
     pub objects: Objects,
     /// The id in the owner object, once that was read.
     pub(crate) store_id: Mutex<Option<Uuid>>,
-    pub(crate) ownership: Ownership,
+    pub(crate) ownership: OwnerChecks,
     /// The backup needs no segment whose deletion has begun before this time.
     pub(crate) released_before_ms: AtomicI64,
     /// Whether the store has failed the last upload of a segment.
@@ -192,7 +192,7 @@ impl TieredStorage {
             location,
             objects: Objects(store),
             store_id: Mutex::default(),
-            ownership: Ownership::default(),
+            ownership: OwnerChecks::default(),
             released_before_ms: AtomicI64::default(),
             has_upload_failed: AtomicBool::default(),
             tiered_at_start: OnceLock::new(),
@@ -433,7 +433,7 @@ impl TieredStorage {
                 error!(%partition, "{consequence}: {store} is not used, because {why}")
             }
             // The operator has asked for that.
-            Fault::ReadOnly(why) if self.is_read_only() => {
+            Fault::ReadOnly(why @ (ReadOnly::Rehearsal | ReadOnly::Configured)) => {
                 info!(%partition, "{consequence}: {store} is only read, because {why}")
             }
             Fault::ReadOnly(why) => {
