@@ -208,6 +208,15 @@ fn two_clusters_share_a_store_for_ever_once_the_original_has_returned() {
 }
 
 #[test]
+fn a_broker_that_seems_to_have_stayed_does_not_end_the_sharing() {
+    let mut story = Story::of_three_brokers();
+    story.renews(broker(1, AWAY));
+    assert!(story.returns(broker(1, HOME)));
+    story.renews(broker(1, AWAY));
+    assert_eq!(story.sharing(), Some(Sharing::Shared));
+}
+
+#[test]
 fn the_owner_record_of_a_large_cluster_can_be_read() {
     let mut story = Story::default();
     story.renews(broker(2, HOME));

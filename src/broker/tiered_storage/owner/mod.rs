@@ -28,6 +28,12 @@ mod stored;
 
 #[cfg(test)]
 mod clusters_test;
+#[cfg(test)]
+mod machine_test;
+#[cfg(test)]
+mod sequences_test;
+#[cfg(test)]
+mod testkit;
 
 pub(crate) use self::checks::OwnerChecks;
 pub use self::clusters::{Clusters, Fingerprint, OtherCluster, Sharing, Wait};
