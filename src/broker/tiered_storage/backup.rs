@@ -99,7 +99,7 @@ impl Objects {
         let (indexes, _) = self.indexes(partition, segment).await?;
         let downloads = indexes.chunks.iter().enumerate().map(|(at, chunk)| {
             let key = objects::key(partition, segment, LOG);
-            let range = indexes.bounds(at, 0).1;
+            let range = indexes.bounds(at, 0).bytes;
             let checksum = chunk.checksum;
             let download = async move {
                 let bytes = self.get_exactly(&key, range).await?;

@@ -91,25 +91,47 @@ struct State {
     budget: Option<u64>,
     /// The offset at which each reader needs its next entry, and the time of its last read.
     readers: BTreeMap<(PartitionKey, i64), Instant>,
-    /// The segment, offset and position at which recent portions end. The newest are last.
-    portion_ends: VecDeque<(Uuid, i64, u64)>,
+    /// The newest are last.
+    portion_ends: VecDeque<PortionEnd>,
     early_evictions: u64,
     /// The offsets for which a job runs.
     wanted: BTreeSet<(PartitionKey, i64)>,
-    /// The chunks that these jobs download, by their segments.
-    claimed: BTreeSet<(Uuid, usize)>,
-    failures: BTreeMap<(PartitionKey, i64), (Instant, RemoteFault)>,
-    /// The most recently used ones are last.
+    /// The chunks that these jobs download.
+    claimed: BTreeSet<ChunkId>,
+    failures: BTreeMap<(PartitionKey, i64), Failure>,
+    /// By the ids of their segments. The most recently used ones are last.
     indexes: VecDeque<(Uuid, Arc<Indexes>)>,
     files_written: u64,
 }
 
+/// Where a recently downloaded portion ends, and so where its reader will continue.
+struct PortionEnd {
+    segment: Uuid,
+    offset: i64,
+    position: u64,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct ChunkId {
+    segment: Uuid,
+    number: usize,
+}
+
+#[derive(Clone, Copy)]
+struct Failure {
+    at: Instant,
+    fault: RemoteFault,
+}
+
 /// The right to download a chunk.
-pub(crate) struct Claim<'a>(&'a Cache, (Uuid, usize));
+pub(crate) struct Claim<'a> {
+    cache: &'a Cache,
+    chunk: ChunkId,
+}
 
 impl Drop for Claim<'_> {
     fn drop(&mut self) {
-        self.0.0.lock().claimed.remove(&self.1);
+        self.cache.0.lock().claimed.remove(&self.chunk);
     }
 }
 
@@ -233,12 +255,12 @@ impl Cache {
     ) -> Result<(), RemoteFault> {
         let mut state = self.0.lock();
         let failure = state.failures.get(&(key, offset)).copied();
-        let may_begin = failure.is_none_or(|(at, _)| clock::now() >= at + RETRY_DELAY)
+        let may_begin = failure.is_none_or(|it| clock::now() >= it.at + RETRY_DELAY)
             && state.wanted.len() < jobs_max;
         if may_begin && state.wanted.insert((key, offset)) {
             Ok(())
         } else {
-            Err(failure.map_or(RemoteFault::Pending, |it| it.1))
+            Err(failure.map_or(RemoteFault::Pending, |it| it.fault))
         }
     }
 
@@ -248,7 +270,11 @@ impl Cache {
 
     /// How the last job for an offset has failed. That stays the answer during the next job.
     pub(crate) fn last_failure(&self, key: PartitionKey, offset: i64) -> Option<RemoteFault> {
-        self.0.lock().failures.get(&(key, offset)).map(|it| it.1)
+        self.0
+            .lock()
+            .failures
+            .get(&(key, offset))
+            .map(|it| it.fault)
     }
 
     pub(crate) fn end(&self, key: PartitionKey, offset: i64, failure: Option<RemoteFault>) {
@@ -257,16 +283,19 @@ impl Cache {
         state.wanted.remove(&(key, offset));
         state
             .failures
-            .retain(|at, it| *at != (key, offset) && now < it.0 + 20 * RETRY_DELAY);
-        state
-            .failures
-            .extend(failure.map(|it| ((key, offset), (now, it))));
+            .retain(|at, it| *at != (key, offset) && now < it.at + 20 * RETRY_DELAY);
+        if let Some(fault) = failure {
+            state
+                .failures
+                .insert((key, offset), Failure { at: now, fault });
+        }
     }
 
     /// Returns `None` if another job downloads this chunk.
-    pub(crate) fn claim(&self, segment: Uuid, chunk: usize) -> Option<Claim<'_>> {
-        let is_free = self.0.lock().claimed.insert((segment, chunk));
-        is_free.then(|| Claim(self, (segment, chunk)))
+    pub(crate) fn claim(&self, segment: Uuid, number: usize) -> Option<Claim<'_>> {
+        let chunk = ChunkId { segment, number };
+        let is_free = self.0.lock().claimed.insert(chunk);
+        is_free.then(|| Claim { cache: self, chunk })
     }
 
     /// The bytes that one reader may add; `None` if there is room for a whole chunk for each.
@@ -284,13 +313,20 @@ impl Cache {
         if ends.len() >= READERS_MAX {
             ends.pop_front();
         }
-        ends.push_back((segment, offset, position));
+        ends.push_back(PortionEnd {
+            segment,
+            offset,
+            position,
+        });
     }
 
     /// The position of an offset in its segment, if a recent portion has ended there.
     pub(crate) fn portion_end(&self, segment: Uuid, offset: i64) -> Option<u64> {
         let ends = &self.0.lock().portion_ends;
-        Some(ends.iter().rfind(|it| it.1 == offset && it.0 == segment)?.2)
+        let found = ends
+            .iter()
+            .rfind(|it| it.offset == offset && it.segment == segment)?;
+        Some(found.position)
     }
 
     pub(crate) fn stats(&self) -> CacheStats {
@@ -321,7 +357,8 @@ impl Cache {
     pub(crate) async fn insert(
         &self,
         key: PartitionKey,
-        (download, reason): (Download, Reason),
+        download: Download,
+        reason: Reason,
         dirs: Vec<ExcerptDir>,
         limit: u64,
     ) -> Result<(), Fault> {
@@ -341,15 +378,15 @@ impl Cache {
         let result = {
             let mut state = self.0.lock();
             // On a full disk, the logs need the space more.
-            let budget = written.as_ref().map_or(0, |(_, free)| {
-                (free + state.bytes() + bytes) / FREE_SPACE_DIVISOR
+            let budget = written.as_ref().map_or(0, |it| {
+                (it.free_bytes + state.bytes() + bytes) / FREE_SPACE_DIVISOR
             });
             state.budget = Some(budget);
             state.evict_if(|&(of, end), it| {
                 of == key && end > offsets.start && it.start_offset < offsets.end
             });
             state.shrink_to(limit.min(budget).saturating_sub(bytes));
-            written.map(|(excerpt, _)| {
+            written.map(|Written { excerpt, .. }| {
                 let entry = Entry {
                     start_offset: offsets.start,
                     last_epoch,
@@ -400,16 +437,20 @@ impl Cache {
 
     pub(crate) fn indexes(&self, segment: Uuid) -> Option<Arc<Indexes>> {
         let indexes = &mut self.0.lock().indexes;
-        let found = indexes.remove(indexes.iter().rposition(|it| it.0 == segment)?)?;
-        indexes.push_back(found.clone());
-        Some(found.1)
+        let index = indexes.iter().rposition(|(id, _)| *id == segment)?;
+        let (_, found) = indexes.remove(index)?;
+        indexes.push_back((segment, found.clone()));
+        Some(found)
     }
 
     pub(crate) fn keep_indexes(&self, segment: Uuid, new: Arc<Indexes>) {
         let indexes = &mut self.0.lock().indexes;
-        indexes.retain(|it| it.0 != segment);
-        let mut bytes =
-            new.memory_bytes() + indexes.iter().map(|it| it.1.memory_bytes()).sum::<usize>();
+        indexes.retain(|(id, _)| *id != segment);
+        let mut bytes = new.memory_bytes()
+            + indexes
+                .iter()
+                .map(|(_, it)| it.memory_bytes())
+                .sum::<usize>();
         while (bytes > INDEXES_BYTES_MAX || indexes.len() >= INDEXES_MAX)
             && let Some((_, oldest)) = indexes.pop_front()
         {
@@ -419,19 +460,22 @@ impl Cache {
     }
 }
 
-/// Returns the excerpt, and the free space beside it. Blocks on disk I/O.
-fn write(
-    dirs: &[ExcerptDir],
-    number: u64,
-    download: &Download,
-) -> Result<(Option<Excerpt>, u64), String> {
+struct Written {
+    /// `None` for a download without records.
+    excerpt: Option<Excerpt>,
+    /// The space that is left on its disk.
+    free_bytes: u64,
+}
+
+/// Writes a download to the directory with the most free space. Blocks on disk I/O.
+fn write(dirs: &[ExcerptDir], number: u64, download: &Download) -> Result<Written, String> {
     let free = |dir: &ExcerptDir| {
         Disk.create_dir_all(dir.path())?;
         Disk.space(dir.path()).map(|it| it.usable)
     };
     let spaces = dirs.iter().map(|dir| (dir, free(dir)));
     let (dir, free) = spaces
-        .max_by_key(|it| it.1.as_ref().ok().copied())
+        .max_by_key(|(_, free)| free.as_ref().ok().copied())
         .ok_or("no log directory is online")?;
     let free = free.map_err(|why| format!("{}: {why}", dir.path().display()))?;
     let Download {
@@ -443,5 +487,8 @@ fn write(
     let excerpt = (!batches.is_empty())
         .then(|| dir.store(&number.to_string(), *base_offset, batches, aborted));
     let excerpt = excerpt.transpose().map_err(|why| why.to_string())?;
-    Ok((excerpt, free.saturating_sub(batches.len() as u64)))
+    Ok(Written {
+        excerpt,
+        free_bytes: free.saturating_sub(batches.len() as u64),
+    })
 }

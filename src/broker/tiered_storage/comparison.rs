@@ -16,6 +16,7 @@ use crate::reach::{Cause, LogBounds};
 use crate::stats::Amount;
 use barnabas_base::{TopicId, Uuid};
 
+/// A partition, and the id of one of its segments.
 type SegmentKey = ((TopicId, i32), Uuid);
 
 /// The size of each object, by its key.
@@ -105,22 +106,28 @@ impl WholeList {
 
     /// Applies batches of one partition of the list. Fails with the offset of a damaged one.
     pub fn apply_batches(&mut self, index: i32, bytes: &[u8]) -> Result<(), i64> {
-        let mut remember = |record: &ListRecord| {
-            self.tokens
-                .extend(owner::parse_token(record).map(|it| it.id));
-            if let ListRecord::Segment(it) = record
-                && it.remote_log_segment_state == record::COPY_STARTED
-            {
-                let id = &it.remote_log_segment_id;
-                let partition = &id.topic_id_partition;
-                let end = it.end_offset.saturating_add(1);
-                self.announced.insert((partition.key(), id.id), end);
-                self.names.insert(partition.id, partition.name.clone());
-            }
-        };
-        let state = self.states.entry(index).or_default();
-        self.unknown_records += state.apply_and_inspect(bytes, &mut remember)?;
+        // The state is taken out, so that `remember` can borrow the rest.
+        let mut state = self.states.remove(&index).unwrap_or_default();
+        let applied = state.apply_and_inspect(bytes, &mut |record| self.remember(record));
+        self.states.insert(index, state);
+        self.unknown_records += applied?;
         Ok(())
+    }
+
+    /// Keeps what the state of a partition forgets or ignores.
+    fn remember(&mut self, record: &ListRecord) {
+        if let Some(token) = owner::parse_token(record) {
+            self.tokens.insert(token.id);
+        }
+        if let ListRecord::Segment(it) = record
+            && it.remote_log_segment_state == record::COPY_STARTED
+        {
+            let id = &it.remote_log_segment_id;
+            let partition = &id.topic_id_partition;
+            let end = it.end_offset.saturating_add(1);
+            self.announced.insert((partition.key(), id.id), end);
+            self.names.insert(partition.id, partition.name.clone());
+        }
     }
 
     /// Whether another cluster has used the store last, and does not share it with this one. The list
@@ -188,9 +195,8 @@ pub fn compare(
             }
             topic.finished += Amount::from_iter([segment.size]);
             if finished.contains(&(partition.key(), segment.id)) {
-                topic
-                    .damaged
-                    .extend(damage_of(partition, segment, sizes, store));
+                let check = |suffix| damage_of(partition, segment, suffix, sizes, store);
+                topic.damaged.extend(SUFFIXES.into_iter().filter_map(check));
             }
         }
     }
@@ -285,33 +291,30 @@ impl Comparison {
     }
 }
 
+/// Checks the object with this suffix of a finished segment.
 fn damage_of(
     partition: &TopicIdPartitionEntry,
     segment: &RemoteSegment,
+    suffix: &str,
     sizes: &Sizes,
     store: Option<Uuid>,
-) -> Vec<Damage> {
-    let check = |suffix| {
-        let key = objects::key(partition, segment, suffix);
-        let listed = segment.size;
-        let kind = match sizes.get(&key).copied() {
-            _ if !segment.is_in(store) => DamageKind::OtherStore,
-            None => DamageKind::Missing,
-            Some(found) if suffix == LOG && found != listed => {
-                DamageKind::WrongSize { listed, found }
-            }
-            Some(0) if suffix != LOG => DamageKind::Empty,
-            Some(_) => return None,
-        };
-        Some(Damage {
-            key,
-            partition: partition.partition,
-            segment: segment.id,
-            offsets: segment.offsets.clone(),
-            kind,
-        })
+) -> Option<Damage> {
+    let key = objects::key(partition, segment, suffix);
+    let listed = segment.size;
+    let kind = match sizes.get(&key).copied() {
+        _ if !segment.is_in(store) => DamageKind::OtherStore,
+        None => DamageKind::Missing,
+        Some(found) if suffix == LOG && found != listed => DamageKind::WrongSize { listed, found },
+        Some(0) if suffix != LOG => DamageKind::Empty,
+        Some(_) => return None,
     };
-    SUFFIXES.into_iter().filter_map(check).collect()
+    Some(Damage {
+        key,
+        partition: partition.partition,
+        segment: segment.id,
+        offsets: segment.offsets.clone(),
+        kind,
+    })
 }
 
 #[cfg(test)]

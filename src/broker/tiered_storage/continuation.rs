@@ -88,11 +88,15 @@ fn candidates(
     epoch: LeaderEpoch,
 ) -> Vec<Arc<RemoteSegment>> {
     let epochs = end.last_epoch.map_or(-1, |it| it.0)..epoch.0;
-    let fitting = listed.finished.values().filter(|it| {
-        it.is_in(None) && it.offsets.end > end.offset && epochs.contains(&it.last_epoch())
- // A restore empties a log that ends before the first record in the store.
- && (!end.is_emptied || epoch.is_rebuilt_since(LeaderEpoch(it.last_epoch())))
-    });
+    let is_newer =
+        |it: &RemoteSegment| it.offsets.end > end.offset && epochs.contains(&it.last_epoch());
+    // An emptied log has lost nothing, unless a restore has emptied it because it ended before the
+    // first record in the store. A restore shows as a rebuild of the quorum since the upload.
+    let may_be_lost = |it: &RemoteSegment| {
+        !end.is_emptied || epoch.is_rebuilt_since(LeaderEpoch(it.last_epoch()))
+    };
+    let fitting = listed.finished.values();
+    let fitting = fitting.filter(|it| it.is_in(None) && is_newer(it) && may_be_lost(it));
     let mut fitting = Vec::from_iter(fitting.cloned());
     fitting.sort_by_key(|it| std::cmp::Reverse((it.last_epoch(), it.offsets.end)));
     fitting

@@ -121,8 +121,8 @@ fn without_overlaps(mut candidates: Vec<Piece>) -> Vec<Piece> {
     let mut rest = &candidates[..];
     while let Some(next) = rest.first() {
         reached = reached.max(next.offsets.start);
-        let begun;
-        (begun, rest) = rest.split_at(rest.partition_point(|it| it.offsets.start <= reached));
+        let (begun, later) = rest.split_at(rest.partition_point(|it| it.offsets.start <= reached));
+        rest = later;
         let best = begun
             .iter()
             .max_by_key(|it| (it.offsets.end, it.segment.started_ms));

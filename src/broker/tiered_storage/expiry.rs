@@ -9,9 +9,10 @@ use crate::cover::{Cover, agreed_end};
 use crate::fault::Fault;
 use crate::list::follower::Freshness;
 use crate::list::record;
-use crate::list::state::RemoteSegment;
+use crate::list::state::{PartitionSegments, RemoteSegment};
 use crate::local_retention::status_of;
 use crate::plan;
+use crate::stats::Amount;
 use crate::storage::{TieredStorage, name_of};
 use barnabas_base::LeaderEpoch;
 use barnabas_base::logging::{info, warn};
@@ -25,6 +26,28 @@ const LOGGER: &str = "barnabas::tiered::expiry";
 
 /// Followers report a new log start offset within a round trip. Others are left to the next round.
 const FOLLOWER_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// What retention finds among the remote segments of a partition.
+struct Survey {
+    expired: Vec<Arc<RemoteSegment>>,
+    /// All finished segments.
+    remote: Amount,
+    /// The expired segments, and those whose deletion has begun.
+    delete_lag: Amount,
+}
+
+impl Survey {
+    fn of(segments: &PartitionSegments, is_expired: impl Fn(&RemoteSegment) -> bool) -> Self {
+        let finished = segments.finished.values().filter(|it| it.is_in(None));
+        let expired = Vec::from_iter(finished.clone().filter(|it| is_expired(it)).cloned());
+        let undeleted = expired.iter().chain(segments.deleting.values());
+        Self {
+            remote: finished.map(|it| it.size).collect(),
+            delete_lag: undeleted.map(|it| it.size).collect(),
+            expired,
+        }
+    }
+}
 
 impl TieredStorage {
     pub(crate) async fn apply_total_retention(
@@ -62,7 +85,7 @@ impl TieredStorage {
         let limits = RetentionLimits::from_config(&log.config(), clock::wall_ms());
         let ages = RecordAges::of(&partition.name, log);
         let aged = |timestamp_ms, offset| ages.aged(timestamp_ms, offset);
-        let expiry = plan::total_expiry(&local, &cover, (limits, status_of(partition)), aged);
+        let expiry = plan::total_expiry(&local, &cover, limits, status_of(partition), aged);
         if let Some((log_start, reason)) = expiry.map_err(Fault::Hole)? {
             partition.expire_below(log_start, epoch).await?;
             let why = match reason {
@@ -133,24 +156,15 @@ impl TieredStorage {
                 && it.last_epoch() < epoch.0
                 && agreed_end(it, &epochs).is_none_or(|end| end <= log_start)
         };
-        let (mut expired, remote, delete_lag) = listed.with_partition(key, |it| {
-            let finished = it.finished.values().filter(|it| it.is_in(None));
-            let expired = finished
-                .clone()
-                .filter(|it| it.offsets.end <= log_start || is_hidden_and_old(it));
-            let undeleted = expired.clone().chain(it.deleting.values());
-            let sizes = (
-                finished.map(|it| it.size).collect(),
-                undeleted.map(|it| it.size).collect(),
-            );
-            (Vec::from_iter(expired.cloned()), sizes.0, sizes.1)
-        })?;
+        let is_expired = |it: &RemoteSegment| it.offsets.end <= log_start || is_hidden_and_old(it);
+        let survey = listed.with_partition(key, |it| Survey::of(it, is_expired))?;
         let size_computation = clock::now() - started;
         self.with_view(partition, |view| {
-            view.remote = remote;
-            view.delete_lag = delete_lag;
+            view.remote = survey.remote;
+            view.delete_lag = survey.delete_lag;
             view.size_computation = size_computation;
         });
+        let mut expired = survey.expired;
         // The metrics compare the log with the last cover, also while an upload hangs.
         self.cover(partition, Freshness::Loaded).await?;
         if expired.is_empty() {

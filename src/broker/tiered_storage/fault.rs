@@ -39,6 +39,17 @@ pub enum Fault {
     Partition(#[from] PartitionFault),
 }
 
+/// The groups of faults that each deserve a line in the log.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Cause {
+    StoreFails,
+    RecordsLost,
+    Ownership,
+    ClusterUnavailable,
+    Local,
+    WaitAfterMove,
+}
+
 fn describe(fault: &PartitionFault) -> String {
     match std::error::Error::source(fault) {
         Some(cause) => format!("{fault}: {cause}"),
@@ -65,15 +76,14 @@ impl Fault {
         )
     }
 
-    /// Tells apart the causes that each deserve a line in the log.
-    pub(crate) fn kind(&self) -> u8 {
+    pub(crate) fn cause(&self) -> Cause {
         match self {
-            Self::Store { .. } if !self.is_loss() => 0,
-            Self::Store { .. } | Self::Damaged { .. } | Self::Hole(_) => 1,
-            Self::Owner(_) | Self::ReadOnly(_) | Self::Sharing(Sharing::Shared) => 2,
-            Self::List(_) | Self::Unconfirmed | Self::NoLeader => 3,
-            Self::Cache(_) | Self::OtherBytes | Self::Obsolete | Self::Partition(_) => 4,
-            Self::Sharing(Sharing::Moved { .. }) => 5,
+            Self::Store { .. } if !self.is_loss() => Cause::StoreFails,
+            Self::Store { .. } | Self::Damaged { .. } | Self::Hole(_) => Cause::RecordsLost,
+            Self::Owner(_) | Self::ReadOnly(_) | Self::Sharing(Sharing::Shared) => Cause::Ownership,
+            Self::List(_) | Self::Unconfirmed | Self::NoLeader => Cause::ClusterUnavailable,
+            Self::Cache(_) | Self::OtherBytes | Self::Obsolete | Self::Partition(_) => Cause::Local,
+            Self::Sharing(Sharing::Moved { .. }) => Cause::WaitAfterMove,
         }
     }
 

@@ -61,6 +61,13 @@ pub(crate) struct Indexes {
     pub(crate) log_tag: Tag,
 }
 
+/// Where some consecutive batches are in their segment.
+#[derive(Clone, Debug)]
+pub(crate) struct Extent {
+    pub(crate) offsets: Range<i64>,
+    pub(crate) bytes: Range<u64>,
+}
+
 impl Indexes {
     /// The number of the chunk with the first records from `offset` on.
     pub(crate) fn chunk_at(&self, offset: i64) -> Option<usize> {
@@ -69,14 +76,14 @@ impl Indexes {
     }
 
     /// The offsets and the bytes of a chunk in a segment that begins at `base_offset`.
-    pub(crate) fn bounds(&self, at: usize, base_offset: i64) -> (Range<i64>, Range<u64>) {
+    pub(crate) fn bounds(&self, at: usize, base_offset: i64) -> Extent {
         let before = at.checked_sub(1).map(|it| self.chunks[it]);
         let (offset, position) =
             before.map_or((base_offset, 0), |it| (it.end_offset, it.end_position));
-        (
-            offset..self.chunks[at].end_offset,
-            position..self.chunks[at].end_position,
-        )
+        Extent {
+            offsets: offset..self.chunks[at].end_offset,
+            bytes: position..self.chunks[at].end_position,
+        }
     }
 
     pub(crate) fn memory_bytes(&self) -> usize {
@@ -116,10 +123,12 @@ pub(crate) fn encode(segment_id: Uuid, segment: &ClosedSegment, log_tag: Tag) ->
 /// Decodes the indexes of a segment with this id, these offsets and this size.
 pub(crate) fn decode(
     bytes: &[u8],
-    (id, offsets, size): (Uuid, &Range<i64>, u64),
+    id: Uuid,
+    offsets: &Range<i64>,
+    size: u64,
 ) -> Result<(Indexes, History), &'static str> {
     let stored: StoredIndexes = open_checked(bytes).ok_or("its checksum is wrong")?;
-    if (stored.segment_id, stored.end_offset) != (id, offsets.end) {
+    if stored.segment_id != id || stored.end_offset != offsets.end {
         return Err("it belongs to another segment");
     }
     let chunks = stored.chunks.iter().map(|it| Chunk {
@@ -129,14 +138,16 @@ pub(crate) fn decode(
         checksum: it.checksum.cast_unsigned(),
     });
     let chunks: Vec<_> = chunks.collect();
-    let mut end = (offsets.start, 0);
+    let mut end_offset = offsets.start;
+    let mut end_position = 0;
     for chunk in &chunks {
-        if chunk.end_offset <= end.0 || chunk.end_position <= end.1 {
+        if chunk.end_offset <= end_offset || chunk.end_position <= end_position {
             return Err("its chunks are out of order");
         }
-        end = (chunk.end_offset, chunk.end_position);
+        end_offset = chunk.end_offset;
+        end_position = chunk.end_position;
     }
-    if end.0 > offsets.end || end.1 != size {
+    if end_offset > offsets.end || end_position != size {
         return Err("its chunks do not add up to the segment");
     }
     if !remote_part::is_valid_snapshot(&stored.producer_snapshot) {
@@ -204,13 +215,15 @@ mod tests {
                 producer_snapshot: no_producers.clone().into(),
                 ..StoredIndexes::default()
             });
-            assert!(decode(&stored, (Uuid::ONE, &(1..5), 4)).is_err());
-            assert!(decode(&stored[1..], (Uuid::ZERO, &(1..5), 4)).is_err());
-            let Ok((indexes, _)) = decode(&stored, (Uuid::ZERO, &(1..5), 4)) else {
+            assert!(decode(&stored, Uuid::ONE, &(1..5), 4).is_err());
+            assert!(decode(&stored[1..], Uuid::ZERO, &(1..5), 4).is_err());
+            let Ok((indexes, _)) = decode(&stored, Uuid::ZERO, &(1..5), 4) else {
                 continue;
             };
             accepted += 1;
-            for (offsets, bytes) in (0..indexes.chunks.len()).map(|at| indexes.bounds(at, 1)) {
+            for Extent { offsets, bytes } in
+                (0..indexes.chunks.len()).map(|at| indexes.bounds(at, 1))
+            {
                 assert!(1 <= offsets.start && offsets.start < offsets.end && offsets.end <= 5);
                 assert!(bytes.start < bytes.end && bytes.end <= 4);
             }

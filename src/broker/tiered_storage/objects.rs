@@ -311,7 +311,9 @@ impl Objects {
         let Some(chunk) = indexes.chunk_at(offset) else {
             return Ok(Bytes::new());
         };
-        let bytes = self.get_exactly(&key, indexes.bounds(chunk, 0).1).await?;
+        let bytes = self
+            .get_exactly(&key, indexes.bounds(chunk, 0).bytes)
+            .await?;
         if crc32c(&bytes) != indexes.chunks[chunk].checksum {
             return Err(damaged(&key, "the checksum of a chunk is wrong"));
         }
@@ -333,7 +335,7 @@ impl Objects {
             Err(fault) if !fault.is_loss() && self.is_shorter(&key, 1).await => Bytes::new(),
             bytes => bytes?,
         };
-        let decoded = indexes::decode(&bytes, (segment.id, &segment.offsets, segment.size));
+        let decoded = indexes::decode(&bytes, segment.id, &segment.offsets, segment.size);
         decoded.map_err(|why| damaged(&key, why))
     }
 }

@@ -9,13 +9,13 @@ use barnabas_log::retention::{
     DeletionReason, LogStatus, RetentionLimits, SegmentStats, plan_retention,
 };
 
-/// The base offsets of the segments to copy now. `stable_end` is the end of the records that are
-/// synced, committed and in no open transaction (rule 1).
+/// The base offsets of the segments to copy now. `stable` reaches from the log start offset to the
+/// end of the records that are synced, committed and in no open transaction.
 pub(crate) fn uploads(
     local: &[LocalSegment],
     cover: &Cover,
     tiering: Tiering,
-    (log_start, stable_end): (i64, i64),
+    stable: Range<i64>,
     now_ms: i64,
 ) -> Vec<i64> {
     let mut bytes_behind: u64 = local.iter().map(|it| it.stats.size).sum();
@@ -23,10 +23,10 @@ pub(crate) fn uploads(
     for LocalSegment { stats, written_ms } in &local[..local.len().saturating_sub(1)] {
         bytes_behind -= stats.size;
         let has_waited = has_waited(tiering, now_ms.saturating_sub(*written_ms), bytes_behind);
-        if cover.has_copies_of(stats.base_offset.max(log_start)..stats.next_offset) {
+        if cover.has_copies_of(stats.base_offset.max(stable.start)..stats.next_offset) {
             continue;
         }
-        if stats.next_offset > stable_end || !has_waited {
+        if stats.next_offset > stable.end || !has_waited {
             break;
         }
         due.push(stats.base_offset);
@@ -72,7 +72,8 @@ pub(crate) fn local_expiry(
 pub(crate) fn total_expiry(
     local: &[LocalSegment],
     cover: &Cover,
-    (limits, status): (RetentionLimits, LogStatus),
+    limits: RetentionLimits,
+    status: LogStatus,
     aged: impl Fn(i64, i64) -> i64,
 ) -> Result<Option<(i64, DeletionReason)>, Range<i64>> {
     let local_start = local.first().map_or(0, |it| it.stats.base_offset);
@@ -80,28 +81,30 @@ pub(crate) fn total_expiry(
     if let Some(hole) = cover.first_hole(remote.clone()) {
         return Err(hole);
     }
-    let stats = |Piece {
-                     offsets, segment, ..
-                 }: &Piece| {
-        let counted = offsets.start..offsets.end.min(local_start);
-        SegmentStats {
-            base_offset: counted.start,
-            next_offset: counted.end,
-            // The size of a part is unknown. Too little can only delay a deletion.
-            size: if counted == segment.offsets {
-                segment.size
-            } else {
-                0
-            },
-            largest_timestamp_ms: aged(segment.max_timestamp_ms, segment.offsets.end - 1),
-        }
-    };
     let pieces = cover.within(&remote).iter().filter(|_| !remote.is_empty());
     let all: Vec<_> = pieces
-        .map(stats)
+        .map(|it| stats_of(it, local_start, &aged))
         .chain(local.iter().map(|it| it.stats))
         .collect();
     Ok(expiry_of(&all, limits, status).filter(|(end, _)| *end > status.log_start))
+}
+
+/// The part of a piece that is below the local segments, in the form that retention needs.
+fn stats_of(piece: &Piece, local_start: i64, aged: impl Fn(i64, i64) -> i64) -> SegmentStats {
+    let segment = &piece.segment;
+    let counted = piece.offsets.start..piece.offsets.end.min(local_start);
+    // The size of a part of a segment is unknown. Counting too little can only delay a deletion.
+    let size = if counted == segment.offsets {
+        segment.size
+    } else {
+        0
+    };
+    SegmentStats {
+        base_offset: counted.start,
+        next_offset: counted.end,
+        size,
+        largest_timestamp_ms: aged(segment.max_timestamp_ms, segment.offsets.end - 1),
+    }
 }
 
 fn expiry_of(

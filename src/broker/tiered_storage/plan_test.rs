@@ -46,10 +46,10 @@ fn copies(offsets: &[Range<i64>]) -> Cover {
 fn closed_and_stable_segments_without_a_copy_are_uploaded() {
     let log = local(&[0, 10, 20, 30, 40, 45]);
     let due = |copied: &[_], bounds| uploads(&log, &copies(copied), AT_ONCE, bounds, 100);
-    assert_eq!(due(&[], (0, 45)), [0, 10, 20, 30]);
-    assert_eq!(due(&[], (0, 29)), [0, 10], "a transaction is open");
-    assert_eq!(due(&[0..13, 20..30], (0, 45)), [10, 30]);
-    assert_eq!(due(&[15..20, 20..40], (15, 45)), [0; 0]);
+    assert_eq!(due(&[], 0..45), [0, 10, 20, 30]);
+    assert_eq!(due(&[], 0..29), [0, 10], "a transaction is open");
+    assert_eq!(due(&[0..13, 20..30], 0..45), [10, 30]);
+    assert_eq!(due(&[15..20, 20..40], 15..45), [0; 0]);
 }
 
 #[test]
@@ -61,7 +61,7 @@ fn a_copy_waits_for_the_first_of_its_two_lags() {
             copy_lag_bytes,
             ..AT_ONCE
         };
-        uploads(&log, &Cover::default(), tiering, (0, 45), 100).len()
+        uploads(&log, &Cover::default(), tiering, 0..45, 100).len()
     };
     assert_eq!(
         [
@@ -99,8 +99,14 @@ fn log_start(
     bytes: Option<u64>,
     age_ms: Option<i64>,
 ) -> Result<i64, Range<i64>> {
-    let rules = (RetentionLimits { bytes, age_ms }, STATUS);
-    let expiry = total_expiry(&local(&[28, 38, 45]), &copies(copied), rules, |ms, _| ms);
+    let limits = RetentionLimits { bytes, age_ms };
+    let expiry = total_expiry(
+        &local(&[28, 38, 45]),
+        &copies(copied),
+        limits,
+        STATUS,
+        |ms, _| ms,
+    );
     expiry.map(|it| it.map_or(0, |(offset, _)| offset))
 }
 

@@ -30,9 +30,13 @@ impl Portion {
         for batch in AnyBatches::new(&self.batches) {
             let batch = batch.ok()?;
             let header = batch.header(offsets.end);
-            let (epoch, _) = segment.epochs.iter().rfind(|it| it.1 <= offsets.end)?;
+            let (epoch, _) = segment
+                .epochs
+                .iter()
+                .rfind(|&&(_, start)| start <= offsets.end)?;
             let is_intact = matches!(batch, AnyBatch::Current(_))
-                && (header.base_offset, header.partition_leader_epoch) == (offsets.end, *epoch)
+                && header.base_offset == offsets.end
+                && header.partition_leader_epoch == *epoch
                 && batch.check_crc().is_ok();
             if !is_intact {
                 return None;

@@ -14,7 +14,7 @@ use tokio::sync::oneshot;
 use crate::cache::{Download, Reason};
 use crate::cover::{Cover, Piece};
 use crate::fault::Fault;
-use crate::indexes::{CHUNK_BYTES, Indexes};
+use crate::indexes::{CHUNK_BYTES, Extent, Indexes};
 use crate::list::follower::{Freshness, PartitionKey};
 use crate::list::state::RemoteSegment;
 use crate::objects::{self, LOG};
@@ -98,7 +98,7 @@ impl RemoteTier for TieredStorage {
                 let chunk = indexes
                     .chunk_at(start)
                     .and_then(|at| (at..indexes.chunks.len()).find(is_late));
-                let offset = chunk.map(|at| indexes.bounds(at, start).0.start.max(start));
+                let offset = chunk.map(|at| indexes.bounds(at, start).offsets.start.max(start));
                 if let Some(offset) = offset.filter(|it| *it < piece.offsets.end) {
                     return Ok(Some(offset).filter(|it| *it < end));
                 }
@@ -271,7 +271,8 @@ impl TieredStorage {
             .objects
             .indexes(&name_of(partition), &piece.segment)
             .await;
-        let indexes = Arc::new(self.avoid_if_lost(partition, piece, read)?.0);
+        let (indexes, _) = self.avoid_if_lost(partition, piece, read)?;
+        let indexes = Arc::new(indexes);
         self.cache.keep_indexes(piece.segment.id, indexes.clone());
         Ok(indexes)
     }
@@ -307,17 +308,26 @@ impl TieredStorage {
         let _slot = self.download_slot().await;
         let segment = &piece.segment;
         // A small segment is one chunk, which need not wait for its indexes.
-        let (chunk, (offsets, bytes)) = match segment.size {
-            size if (1..=CHUNK_BYTES as u64).contains(&size) => {
-                (Some(0), (segment.offsets.clone(), 0..size))
-            }
-            _ => {
-                let indexes = self.indexes_of(partition, piece).await?;
-                let chunk = indexes.chunk_at(offset);
-                let bounds = chunk.map(|at| indexes.bounds(at, segment.offsets.start));
-                (chunk, bounds.unwrap_or((offset..offset, 0..0)))
-            }
+        let (chunk, extent) = if (1..=CHUNK_BYTES as u64).contains(&segment.size) {
+            let whole = Extent {
+                offsets: segment.offsets.clone(),
+                bytes: 0..segment.size,
+            };
+            (Some(0), whole)
+        } else {
+            let indexes = self.indexes_of(partition, piece).await?;
+            let chunk = indexes.chunk_at(offset);
+            let extent = match chunk {
+                Some(at) => indexes.bounds(at, segment.offsets.start),
+                // Compaction had removed all records from this offset on.
+                None => Extent {
+                    offsets: offset..offset,
+                    bytes: 0..0,
+                },
+            };
+            (chunk, extent)
         };
+        let Extent { offsets, bytes } = &extent;
         let Some(_claim) = self.cache.claim(segment.id, chunk.unwrap_or(usize::MAX)) else {
             return Ok(false);
         };
@@ -327,8 +337,11 @@ impl TieredStorage {
         let share = self.cache.share(self.cache_limit());
         let share = share.filter(|it| (*it as u64) < bytes.end - bytes.start);
         let mut rest = match self.cache.portion_end(segment.id, offset) {
-            Some(position) => Some((offset..offsets.end, position..bytes.end)),
-            None => share.map(|_| (offsets.clone(), bytes.clone())),
+            Some(position) => Some(Extent {
+                offsets: offset..offsets.end,
+                bytes: position..bytes.end,
+            }),
+            None => share.map(|_| extent.clone()),
         };
         let read = async {
             // A reader that begins inside a chunk skips the portions before its offset.
@@ -338,10 +351,10 @@ impl TieredStorage {
                 if portion.offsets.contains(&offset) {
                     return Ok((self.indexes_of(partition, piece).await?, portion));
                 }
-                rest = Some((
-                    portion.offsets.end..offsets.end,
-                    portion.end_position()..bytes.end,
-                ));
+                rest = Some(Extent {
+                    offsets: portion.offsets.end..offsets.end,
+                    bytes: portion.end_position()..bytes.end,
+                });
             }
             self.get_chunk(partition, piece, offset, bytes.clone())
                 .await
@@ -354,12 +367,7 @@ impl TieredStorage {
         let download = cut_to_piece(&cover, piece, &indexes, offset, portion);
         let dirs = self.links.replicas.dirs().excerpt_dirs();
         self.cache
-            .insert(
-                partition.key(),
-                (download, reason),
-                dirs,
-                self.cache_limit(),
-            )
+            .insert(partition.key(), download, reason, dirs, self.cache_limit())
             .await?;
         Ok(true)
     }
@@ -381,7 +389,7 @@ impl TieredStorage {
             if objects::checksum_of(batches.clone()).await? != indexes.chunks[at].checksum {
                 return Err(objects::damaged(&key, "the checksum of a chunk is wrong"));
             }
-            offsets = indexes.bounds(at, piece.segment.offsets.start).0;
+            offsets = indexes.bounds(at, piece.segment.offsets.start).offsets;
         }
         Ok((
             indexes,
@@ -399,7 +407,7 @@ impl TieredStorage {
         &self,
         partition: &Partition,
         segment: &Arc<RemoteSegment>,
-        (offsets, bytes): (Range<i64>, Range<u64>),
+        Extent { offsets, bytes }: Extent,
         share: Option<usize>,
     ) -> Result<Option<Portion>, Fault> {
         let key = objects::key(&name_of(partition), segment, LOG);
@@ -475,7 +483,7 @@ impl TieredStorage {
             .config
             .remote_log_reader_threads
             .saturating_mul(2);
-        for (offset, size) in ahead.take(chunks_max) {
+        for ChunkAhead { offset, size } in ahead.take(chunks_max) {
             bytes += size;
             if bytes > AHEAD_BYTES || !partition.is_remote(offset) {
                 break;
@@ -490,20 +498,31 @@ impl TieredStorage {
     }
 }
 
-/// The first offset and the size of each chunk from `offset` on. Of a segment whose indexes are not
-/// known yet, that is the first chunk, with the size of the whole segment after it.
+/// A chunk that a reader will probably need.
+struct ChunkAhead {
+    offset: i64,
+    size: u64,
+}
+
+/// The chunks from `offset` on. If the indexes of a segment are not loaded yet, only its first chunk
+/// is known. The rest of it is then one more item with the same offset, which starts no download but
+/// counts against the limit for reading ahead.
 fn chunks_from(
     cover: &Cover,
     offset: i64,
     indexes_of: impl Fn(&Piece) -> Option<Arc<Indexes>>,
-) -> impl Iterator<Item = (i64, u64)> {
+) -> impl Iterator<Item = ChunkAhead> {
     cover.from(offset).iter().flat_map(move |piece| {
         let start = offset.max(piece.offsets.start);
         let size = piece.segment.size;
         let Some(indexes) = indexes_of(piece) else {
             let first = size.min(CHUNK_BYTES as u64);
-            let rest = (size > first).then_some((start, size - first));
-            return Vec::from_iter(std::iter::once((start, first)).chain(rest));
+            let rest = (size > first).then_some(size - first);
+            let sizes = std::iter::once(first).chain(rest);
+            return Vec::from_iter(sizes.map(|size| ChunkAhead {
+                offset: start,
+                size,
+            }));
         };
         let numbers = indexes
             .chunk_at(start)
@@ -512,9 +531,11 @@ fn chunks_from(
         let bounds = numbers
             .take(AHEAD_CHUNKS)
             .map(|at| indexes.bounds(at, start));
-        let chunks =
-            bounds.map(|(offsets, bytes)| (offsets.start.max(start), bytes.end - bytes.start));
-        chunks.filter(|it| it.0 < piece.offsets.end).collect()
+        let chunks = bounds.map(|it| ChunkAhead {
+            offset: it.offsets.start.max(start),
+            size: it.bytes.end - it.bytes.start,
+        });
+        chunks.filter(|it| it.offset < piece.offsets.end).collect()
     })
 }
 
@@ -538,7 +559,7 @@ fn cut_to_piece(
             if batch.last_offset() >= piece.offsets.end {
                 break;
             }
-            len = len + batch.bytes().len();
+            len += batch.bytes().len();
             end_offset = batch.last_offset() + 1;
         }
     }

@@ -123,10 +123,10 @@ impl TieredStorage {
     /// Does what one partition of the list asks for.
     pub(crate) async fn remove_objects(
         &self,
-        place: PartitionKey,
+        list_partition: PartitionKey,
         freshness: Freshness,
     ) -> Result<(), Fault> {
-        let listed = self.list.read(place, freshness).await?;
+        let listed = self.list.read(list_partition, freshness).await?;
         let metadata = self.metadata();
         let due: Vec<_> = listed.with_state(|state| {
             let due = state
@@ -140,7 +140,11 @@ impl TieredStorage {
             let deleted = partitions.filter(|it| it.is_marked);
             deleted.flat_map(|it| it.all()).map(|it| it.size).collect()
         })?;
-        self.views.lock().entry(place).or_default().delete_lag = lag;
+        self.views
+            .lock()
+            .entry(list_partition)
+            .or_default()
+            .delete_lag = lag;
         let mut result = Ok(());
         for key in due {
             let limit = self

@@ -18,7 +18,7 @@ use crate::fault::Fault;
 use crate::list::follower::Freshness;
 use crate::list::state::RemoteSegment;
 use crate::stats::Counter;
-use crate::storage::{Resume, TieredStorage, name_of};
+use crate::storage::{Resume, TieredStorage, View, name_of};
 use barnabas_base::{LeaderEpoch, NodeId};
 use barnabas_client::EARLIEST;
 use barnabas_client::names::topic_name;
@@ -39,36 +39,48 @@ struct Leader<'a> {
     epoch: LeaderEpoch,
 }
 
+/// What a fetcher finds when it asks for the history with which its replica continues.
+enum Progress {
+    Found(Arc<History>),
+    /// A search is running, or has failed too recently for another one.
+    Pending,
+    /// The caller has to start a search, which already counts as running.
+    MustBegin,
+}
+
+/// A search for an earlier leader epoch is discarded, since that leader may have had another log.
+fn advance_search(view: &mut View, epoch: LeaderEpoch) -> Progress {
+    let current = view.resume.take().filter(|(of, _)| *of == epoch);
+    let must_begin = match &current {
+        Some((_, Resume::Found(history))) => return Progress::Found(history.clone()),
+        Some((_, Resume::Failed(at))) => clock::now() >= *at + RETRY_DELAY,
+        Some((_, Resume::Searching)) => false,
+        None => true,
+    };
+    if must_begin {
+        view.resume = Some((epoch, Resume::Searching));
+        Progress::MustBegin
+    } else {
+        view.resume = current;
+        Progress::Pending
+    }
+}
+
 impl TieredStorage {
     pub(crate) fn take_resume_point(
         self: Arc<Self>,
         partition: &Arc<Partition>,
         epoch: LeaderEpoch,
     ) -> Option<Arc<History>> {
-        let (found, begins) = self.with_view(partition, |view| {
-            match view.resume.take().filter(|it| it.0 == epoch) {
-                Some((_, Resume::Found(history))) => (Some(history), false),
-                state => {
-                    let begins = match state {
-                        Some((_, Resume::Failed(at))) => clock::now() >= at + RETRY_DELAY,
-                        Some(_) => false,
-                        None => true,
-                    };
-                    view.resume = if begins {
-                        Some((epoch, Resume::Searching))
-                    } else {
-                        state
-                    };
-                    (None, begins)
-                }
+        match self.with_view(partition, |view| advance_search(view, epoch)) {
+            Progress::Found(history) => return Some(history),
+            Progress::Pending => {}
+            Progress::MustBegin => {
+                let search = self.clone().search(partition.clone(), epoch);
+                let _ = self.reads.send(Box::pin(search));
             }
-        });
-        if begins {
-            let _ = self
-                .reads
-                .send(Box::pin(self.clone().search(partition.clone(), epoch)));
         }
-        found
+        None
     }
 
     async fn search(self: Arc<Self>, partition: Arc<Partition>, epoch: LeaderEpoch) {
@@ -86,7 +98,7 @@ impl TieredStorage {
             }
         };
         self.with_view(&partition, |view| {
-            if view.resume.as_ref().is_some_and(|it| it.0 == epoch) {
+            if view.resume.as_ref().is_some_and(|(of, _)| *of == epoch) {
                 view.resume = Some((epoch, outcome));
             }
         });

@@ -92,11 +92,13 @@ impl TieredStorage {
         run("tiered-reads", Box::pin(self.clone().serve_reads(waiting)));
         let this = self.clone();
         let rounds = async move {
-            let signals = [Notify::new(), Notify::new()];
+            let for_reserves = Notify::new();
+            let for_renewal = Notify::new();
+            let signals = [&for_reserves, &for_renewal];
             tokio::join!(
                 this.run_rounds(&signals),
-                this.keep_reserves(&signals[0]),
-                this.keep_token(&signals[1]),
+                this.keep_reserves(&for_reserves),
+                this.keep_token(&for_renewal),
                 this.continue_held_logs(),
             );
         };
@@ -126,7 +128,7 @@ impl TieredStorage {
         }
     }
 
-    async fn run_rounds(self: &Arc<Self>, signals: &[Notify]) {
+    async fn run_rounds(self: &Arc<Self>, signals: &[&Notify]) {
         let interval = self.round_interval();
         let mut running = FuturesUnordered::new();
         let mut busy = BTreeSet::new();
@@ -150,7 +152,7 @@ impl TieredStorage {
                 () = due => {
                     let now = clock::now();
                     next_round = now + interval;
-                    signals.iter().for_each(Notify::notify_one);
+                    signals.iter().for_each(|it| it.notify_one());
                     let jobs = self.jobs();
                     has_work = self.forget_unused(&jobs) || !jobs.is_empty();
                     // A store that has failed at the start is asked until it responds.

@@ -13,7 +13,7 @@ use tokio::sync::{OwnedSemaphorePermit, mpsc, watch};
 
 use crate::cache::Cache;
 use crate::cover::Cover;
-use crate::fault::Fault;
+use crate::fault::{Cause, Fault};
 use crate::limits::Slots;
 use crate::list::APPEND_RECORDS_MAX;
 use crate::list::follower::{Followed, Freshness, PartitionKey, SegmentList};
@@ -114,16 +114,22 @@ pub struct TieredStorage {
     pub(crate) refused_uploads: Mutex<BTreeSet<PartitionKey>>,
     pub(crate) traffic: Mutex<Traffic>,
     /// When each kind of failure was last logged.
-    logged: Mutex<BTreeMap<(&'static str, u8), Instant>>,
+    logged: Mutex<BTreeMap<FailureKind, Instant>>,
+}
+
+/// Failures of one kind share a line in the log.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct FailureKind {
+    consequence: &'static str,
+    cause: Cause,
 }
 
 /// What this broker has found out about the remote part of one of its replicas.
 #[derive(Default)]
 pub(crate) struct View {
-    cover: Option<(CoverBasis, Arc<Cover>)>,
+    cover: Option<KnownCover>,
     damaged: BTreeMap<Uuid, Instant>,
-    /// The options of the topic, and the metadata offset at which they were first seen.
-    options: Option<(Arc<DynamicOptions>, i64)>,
+    options: Option<SeenOptions>,
     pub(crate) remote: Amount,
     pub(crate) size_computation: Duration,
     pub(crate) delete_lag: Amount,
@@ -131,7 +137,22 @@ pub(crate) struct View {
     pub(crate) waited_below: i64,
     /// The last change of the list after which the leader has compared the end of its log with it.
     pub(crate) compared_at: Option<i64>,
+    /// The search of a follower, with the leader epoch for which it was begun.
     pub(crate) resume: Option<(LeaderEpoch, Resume)>,
+}
+
+/// The last cover that was computed, which is reused while its basis stays the same.
+#[derive(Clone)]
+struct KnownCover {
+    basis: CoverBasis,
+    cover: Arc<Cover>,
+}
+
+/// The options of a topic.
+struct SeenOptions {
+    options: Arc<DynamicOptions>,
+    /// The metadata offset at which this broker first saw them.
+    since_offset: i64,
 }
 
 /// The search of a follower for the history with which it continues.
@@ -265,7 +286,7 @@ impl TieredStorage {
             view.damaged.retain(|_, at| clock::now() - *at < memory);
             (view.damaged.keys().copied().collect(), view.cover.clone())
         });
-        let (basis, cover) = listed.with_partition(partition.key(), |segments| {
+        let known = listed.with_partition(partition.key(), |segments| {
             let basis = CoverBasis {
                 changed_at: segments.changed_at,
                 finished: segments.finished.len(),
@@ -273,15 +294,16 @@ impl TieredStorage {
                 store,
                 damaged,
             };
-            let known = known.filter(|it| it.0 == basis && it.1.epochs == epochs);
+            let known = known.filter(|it| it.basis == basis && it.cover.epochs == epochs);
             known.unwrap_or_else(|| {
                 let here = segments.finished.values().filter(|it| it.is_in(store));
                 let here = here.map(|it| (it, basis.damaged.contains(&it.id)));
-                let cover = Cover::new(here, epochs, log_start);
-                (basis, Arc::new(cover))
+                let cover = Arc::new(Cover::new(here, epochs, log_start));
+                KnownCover { basis, cover }
             })
         })?;
-        self.with_view(partition, |view| view.cover = Some((basis, cover.clone())));
+        let cover = known.cover.clone();
+        self.with_view(partition, |view| view.cover = Some(known));
         Ok(cover)
     }
 
@@ -299,12 +321,11 @@ impl TieredStorage {
                 .finished
                 .values()
                 .filter(|it| it.is_in(None) && it.offsets.contains(&(start - 1)));
-            let with_epochs =
-                before.filter_map(|it| Some((it.epochs.iter().rfind(|it| it.1 < start)?.0, it)));
+            let with_epochs = before.filter_map(|it| Some((it.epoch_before(start)?, it)));
             let fitting = with_epochs.filter(|(epoch, _)| *epoch <= next_epoch);
             fitting
                 .max_by_key(|(epoch, it)| (*epoch, it.started_ms))
-                .map(|it| it.1.clone())
+                .map(|(_, it)| it.clone())
         })?;
         if let Some(segment) = newest {
             let (_, history) = self.objects.indexes(&name_of(&partition), &segment).await?;
@@ -321,14 +342,19 @@ impl TieredStorage {
             .options_of(&Resource::topic(&*partition.name.topic));
         let options = options.cloned().unwrap_or_default();
         self.with_view(partition, |view| {
-            view.options.take_if(|it| !Arc::ptr_eq(&it.0, &options));
-            view.options.get_or_insert((options, end_offset)).1
+            view.options
+                .take_if(|it| !Arc::ptr_eq(&it.options, &options));
+            let seen = view.options.get_or_insert(SeenOptions {
+                options,
+                since_offset: end_offset,
+            });
+            seen.since_offset
         })
     }
 
     /// The last cover that a job has computed.
     pub(crate) fn known_cover(&self, key: PartitionKey) -> Option<Arc<Cover>> {
-        Some(self.views.lock().get(&key)?.cover.as_ref()?.1.clone())
+        Some(self.views.lock().get(&key)?.cover.as_ref()?.cover.clone())
     }
 
     pub(crate) fn with_view<T>(
@@ -418,7 +444,8 @@ impl TieredStorage {
         let store = &self.location;
         let is_due = !fault.is_expected() && {
             let mut logged = self.logged.lock();
-            let kind = (consequence, fault.kind());
+            let cause = fault.cause();
+            let kind = FailureKind { consequence, cause };
             let is_due = logged.get(&kind).is_none_or(|at| now >= *at + LOG_INTERVAL);
             logged.extend(is_due.then_some((kind, now)));
             is_due

@@ -118,12 +118,12 @@ impl TieredStorage {
         {
             partition.flush_in_background();
         }
-        let bounds = (partition.reader().log_start_offset(), stable_end(partition));
+        let stable = partition.reader().log_start_offset()..stable_end(partition);
         Ok(plan::uploads(
             &local,
             &cover,
             tiering,
-            bounds,
+            stable,
             clock::wall_ms(),
         ))
     }
@@ -263,7 +263,10 @@ impl TieredStorage {
             let parts = stream::iter((0..closed.size).step_by(PART_BYTES)).then(read);
             let tag = self.objects.put_parts(&key(LOG), parts.boxed()).await?;
             // Some servers end an upload with a tag that is empty, or lacks the quotes of later ones.
-            self.objects.head(&key(LOG)).await.map_or(tag, |it| it.1)
+            self.objects
+                .head(&key(LOG))
+                .await
+                .map_or(tag, |(_, tag)| tag)
         };
         let indexes = indexes::encode(segment.id, closed, tag);
         self.objects.put(&key(INDEXES), indexes.into()).await?;
@@ -307,9 +310,11 @@ impl TieredStorage {
 fn epochs_in(closed: &ClosedSegment) -> Vec<(i32, i64)> {
     let all = &closed.history.epochs;
     let start = closed.offsets.start;
-    let first = all.partition_point(|it| it.1 <= start).saturating_sub(1);
+    let first = all
+        .partition_point(|&(_, first)| first <= start)
+        .saturating_sub(1);
     all[first..]
         .iter()
-        .map(|it| (it.0, it.1.max(start)))
+        .map(|&(epoch, first)| (epoch, first.max(start)))
         .collect()
 }

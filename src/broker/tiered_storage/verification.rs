@@ -30,7 +30,7 @@ impl TieredStorage {
         }
         for (number, chunk) in indexes.chunks.iter().enumerate() {
             let _buffer = self.transfer_buffer().await;
-            let (_, range) = indexes.bounds(number, segment.offsets.start);
+            let range = indexes.bounds(number, segment.offsets.start).bytes;
             let bytes = self.objects.get_exactly(&key, range).await?;
             if objects::checksum_of(bytes).await? != chunk.checksum {
                 return Err(damaged(&key, "the checksum of a chunk is wrong"));
@@ -61,8 +61,8 @@ impl<'a> PartCheck<'a> {
     pub(crate) fn add(&mut self, mut part: &[u8]) -> bool {
         while let Some(chunk) = self.unfinished.first() {
             let left = usize::try_from(chunk.end_position - self.position).unwrap_or(usize::MAX);
-            let own;
-            (own, part) = part.split_at(left.min(part.len()));
+            let (own, rest) = part.split_at(left.min(part.len()));
+            part = rest;
             self.checksum = crc32c_append(self.checksum, own);
             self.position += own.len() as u64;
             if own.len() < left {

@@ -62,11 +62,16 @@ pub(crate) struct Followed {
 
 #[derive(Default)]
 struct Reading {
-    /// When the last read has begun, and how it has ended. Jobs that have waited for it share that.
-    last: Option<(Instant, Result<(), Fault>)>,
+    /// Jobs that have waited for a read share its result.
+    last: Option<LastRead>,
     /// The state during the first read.
     incomplete: Option<ListState>,
     snapshot_offset: i64,
+}
+
+struct LastRead {
+    begun: Instant,
+    result: Result<(), Fault>,
 }
 
 impl Followed {
@@ -125,7 +130,7 @@ impl SegmentList {
         })
     }
 
-    fn place_of(&self, key: PartitionKey) -> Option<PartitionKey> {
+    fn list_partition_for(&self, key: PartitionKey) -> Option<PartitionKey> {
         let (topic, count) = self.topic()?;
         Some((topic, list_partition_of(key, count)))
     }
@@ -136,8 +141,8 @@ impl SegmentList {
         key: PartitionKey,
         freshness: Freshness,
     ) -> Result<Arc<Followed>, Fault> {
-        match self.place_of(key) {
-            Some(place) => self.read(place, freshness).await,
+        match self.list_partition_for(key) {
+            Some(list_partition) => self.read(list_partition, freshness).await,
             None => Ok(Arc::new(Followed {
                 state: Mutex::new(Some(ListState::default())),
                 ..Followed::default()
@@ -148,13 +153,13 @@ impl SegmentList {
     /// Reads one partition of the list up to its high watermark, unless its state is fresh enough.
     pub(crate) async fn read(
         &self,
-        place: PartitionKey,
+        list_partition: PartitionKey,
         freshness: Freshness,
     ) -> Result<Arc<Followed>, Fault> {
         let followed = {
             let mut all = self.followed.lock();
-            all.retain(|(topic, _), _| *topic == place.0);
-            all.entry(place).or_default().clone()
+            all.retain(|(topic, _), _| *topic == list_partition.0);
+            all.entry(list_partition).or_default().clone()
         };
         let since = match freshness {
             Freshness::Loaded if followed.state.lock().is_some() => return Ok(followed),
@@ -163,11 +168,14 @@ impl SegmentList {
         };
         let mut reading = followed.reading.lock().await;
         let result = match &reading.last {
-            Some((begun, result)) if *begun > since => result.clone(),
+            Some(last) if last.begun > since => last.result.clone(),
             Some(_) | None => {
                 let begun = clock::now();
-                let result = self.catch_up(place, &followed, &mut reading).await;
-                reading.last = Some((begun, result.clone()));
+                let result = self.catch_up(list_partition, &followed, &mut reading).await;
+                reading.last = Some(LastRead {
+                    begun,
+                    result: result.clone(),
+                });
                 result
             }
         };
@@ -177,11 +185,11 @@ impl SegmentList {
 
     async fn catch_up(
         &self,
-        place: PartitionKey,
+        list_partition: PartitionKey,
         followed: &Followed,
         reading: &mut Reading,
     ) -> Result<(), Fault> {
-        let target = self.target(place)?;
+        let target = self.target(list_partition)?;
         if followed.state.lock().is_none() && reading.incomplete.is_none() {
             let state = self.load_snapshot(&target).await.unwrap_or_default();
             reading.snapshot_offset = state.next_offset;
@@ -266,15 +274,18 @@ impl SegmentList {
         key: PartitionKey,
         records: &[ListRecord],
     ) -> Result<Arc<Followed>, Fault> {
-        let place = self.place_of(key);
-        let place = place.ok_or_else(|| Fault::List("it does not exist".to_owned()))?;
-        let target = self.target(place)?;
-        let offset = self.write(place, records).await?;
+        let list_partition = self.list_partition_for(key);
+        let list_partition =
+            list_partition.ok_or_else(|| Fault::List("it does not exist".to_owned()))?;
+        let target = self.target(list_partition)?;
+        let offset = self.write(list_partition, records).await?;
         for delay in READ_BACK_DELAYS {
             if !delay.is_zero() {
                 clock::sleep(delay).await;
             }
-            if let Ok(followed) = self.read(place, Freshness::After(clock::now())).await
+            if let Ok(followed) = self
+                .read(list_partition, Freshness::After(clock::now()))
+                .await
                 && followed.with_state(|it| it.next_offset > offset)?
             {
                 return Ok(followed);
@@ -286,20 +297,20 @@ impl SegmentList {
     /// Appends records to one partition of the list, and returns one of their offsets.
     pub(crate) async fn write(
         &self,
-        place: PartitionKey,
+        list_partition: PartitionKey,
         records: &[ListRecord],
     ) -> Result<i64, Fault> {
-        let target = self.target(place)?;
+        let target = self.target(list_partition)?;
         self.transport.append(&target, batch_of(records)).await
     }
 
     /// The records of the batch at an offset; none if the partition ends before it.
     pub(crate) async fn records_at(
         &self,
-        place: PartitionKey,
+        list_partition: PartitionKey,
         offset: i64,
     ) -> Result<Vec<ListRecord>, Fault> {
-        let target = self.target(place)?;
+        let target = self.target(list_partition)?;
         let mut records = Vec::new();
         let Read::Batches { bytes, .. } = self.transport.read(&target, offset, None).await? else {
             return Ok(records);

@@ -27,35 +27,35 @@ message! {
 }
 
 pub(super) fn encode(state: &ListState, list_topic: TopicId) -> Vec<u8> {
-    let stored = |it: &PartitionSegments| {
-        let mut segments = Vec::new();
-        for (state, of_state) in [
-            (record::COPY_STARTED, &it.copying),
-            (record::COPY_FINISHED, &it.finished),
-            (record::DELETE_STARTED, &it.deleting),
-        ] {
-            segments.extend(
-                of_state
-                    .values()
-                    .map(|one| one.to_record(&it.partition, state)),
-            );
-        }
-        StoredPartition {
-            partition: it.partition.clone(),
-            deleted_below: it.deleted_below,
-            tiered_at: it.tiered_at.unwrap_or(-1),
-            is_marked: it.is_marked,
-            changed_at: it.changed_at,
-            used_at: it.used_at,
-            segments,
-        }
-    };
     seal(&Snapshot {
         list_topic,
         next_offset: state.next_offset,
         last_epoch: state.last_epoch.unwrap_or(-1),
-        partitions: state.partitions.values().map(stored).collect(),
+        partitions: state.partitions.values().map(stored_partition).collect(),
     })
+}
+
+fn stored_partition(of: &PartitionSegments) -> StoredPartition {
+    let mut segments = Vec::new();
+    for (state, in_state) in [
+        (record::COPY_STARTED, &of.copying),
+        (record::COPY_FINISHED, &of.finished),
+        (record::DELETE_STARTED, &of.deleting),
+    ] {
+        let records = in_state
+            .values()
+            .map(|it| it.to_record(&of.partition, state));
+        segments.extend(records);
+    }
+    StoredPartition {
+        partition: of.partition.clone(),
+        deleted_below: of.deleted_below,
+        tiered_at: of.tiered_at.unwrap_or(-1),
+        is_marked: of.is_marked,
+        changed_at: of.changed_at,
+        used_at: of.used_at,
+        segments,
+    }
 }
 
 /// Returns `None` if the file is damaged, or belongs to another topic.

@@ -100,7 +100,13 @@ impl RemoteSegment {
 
     /// The leader epoch of its last record; -1 for records from before Kafka 0.11.
     pub fn last_epoch(&self) -> i32 {
-        self.epochs.last().map_or(-1, |it| it.0)
+        self.epochs.last().map_or(-1, |&(epoch, _)| epoch)
+    }
+
+    /// The leader epoch of its last record below this offset.
+    pub(crate) fn epoch_before(&self, offset: i64) -> Option<i32> {
+        let (epoch, _) = self.epochs.iter().rfind(|&&(_, start)| start < offset)?;
+        Some(*epoch)
     }
 
     /// Whether Barnabas has copied it to this store, or to any store if that is `None`.

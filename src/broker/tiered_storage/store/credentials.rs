@@ -134,7 +134,14 @@ fn key_pair(
 struct KeyFile {
     path: String,
     profile: String,
-    last_read: Mutex<(Instant, Arc<AwsCredential>)>,
+    last_read: Mutex<LastRead>,
+}
+
+#[derive(Debug)]
+struct LastRead {
+    /// When the last attempt began, whether it succeeded or not.
+    begun: Instant,
+    keys: Arc<AwsCredential>,
 }
 
 impl KeyFile {
@@ -143,7 +150,10 @@ impl KeyFile {
         Ok(Arc::new(Self {
             path,
             profile,
-            last_read: Mutex::new((clock::now(), Arc::new(keys))),
+            last_read: Mutex::new(LastRead {
+                begun: clock::now(),
+                keys: Arc::new(keys),
+            }),
         }))
     }
 }
@@ -156,20 +166,23 @@ impl CredentialProvider for KeyFile {
         let now = clock::now();
         let is_old = {
             let mut last_read = self.last_read.lock();
-            let is_old = now >= last_read.0 + FILE_AGE_MAX;
-            last_read.0 = if is_old { now } else { last_read.0 };
+            let is_old = now >= last_read.begun + FILE_AGE_MAX;
+            // Other requests use the former keys meanwhile, instead of each reading the file.
+            if is_old {
+                last_read.begun = now;
+            }
             is_old
         };
         if is_old {
             let path = self.path.clone();
             let profile = self.profile.clone();
             match tasks::spawn_blocking(move || read_keys(&path, &profile)).await {
-                Ok(Ok(keys)) => self.last_read.lock().1 = Arc::new(keys),
+                Ok(Ok(keys)) => self.last_read.lock().keys = Arc::new(keys),
                 Ok(Err(why)) => warn!("the former keys of the bucket stay in use: {why}"),
                 Err(_) => {}
             }
         }
-        Ok(self.last_read.lock().1.clone())
+        Ok(self.last_read.lock().keys.clone())
     }
 }
 
@@ -196,21 +209,18 @@ fn parse_keys(bytes: &[u8], profile: &str) -> Result<Option<AwsCredential>, Stri
             values.extend(line.split_once('='));
         }
     }
-    let value = |name: &str| {
-        let (_, value) = values
-            .iter()
-            .rfind(|it| it.0.trim().eq_ignore_ascii_case(name))?;
-        // No key contains a space or a quote, so these belong to a comment or to the editor.
-        Some(
-            value
-                .split_whitespace()
-                .next()?
-                .trim_matches(['"', '\''])
-                .to_owned(),
-        )
-    };
+    let value = |name| last_value(&values, name);
     let pair = ["aws_access_key_id", "aws_secret_access_key"].map(value);
     key_pair(pair, value("aws_session_token"))
+}
+
+/// The value of the last of these settings that has the name.
+fn last_value(settings: &[(&str, &str)], name: &str) -> Option<String> {
+    let mut settings = settings.iter();
+    let (_, value) = settings.rfind(|(key, _)| key.trim().eq_ignore_ascii_case(name))?;
+    // No key contains a space or a quote, so these belong to a comment or to the editor.
+    let first_word = value.split_whitespace().next()?;
+    Some(first_word.trim_matches(['"', '\'']).to_owned())
 }
 
 #[cfg(test)]

@@ -93,8 +93,8 @@ fn describe(text: &str, innermost: &str) -> String {
             .flatten()
             .map(|it| format!(" {it}")),
     );
-    let hint = HINTS.iter().find(|it| Some(it.0) == code);
-    description.extend(hint.map(|it| format!(": {}", it.1)));
+    let hint = HINTS.iter().find(|(known, _)| Some(*known) == code);
+    description.extend(hint.map(|(_, hint)| format!(": {hint}")));
     description
 }
 

@@ -19,7 +19,7 @@ mod staging;
 #[cfg(any(test, feature = "sim"))]
 pub mod stand_in;
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use object_store::local::LocalFileSystem;
@@ -87,23 +87,22 @@ pub fn check(location: &StoreLocation, config: &BrokerConfig) -> Result<(), Stri
 }
 
 fn check_outside_logs(path: &Path, config: &BrokerConfig) -> Result<(), String> {
-    let real = |path: &Path| {
-        let absolute = Disk.absolute(path);
-        let in_parent = || {
-            Some(
-                Disk.canonical(absolute.parent()?)
-                    .ok()?
-                    .join(absolute.file_name()?),
-            )
-        };
-        Disk.canonical(path).ok().or_else(in_parent)
-    };
     let data_dirs = config.data_dirs().into_iter().chain(config.metadata_dir());
-    let mut data_dirs = data_dirs.filter_map(|it| real(it.as_ref()));
-    if real(path).is_some_and(|store| data_dirs.any(|it| store.starts_with(it))) {
+    let mut data_dirs = data_dirs.filter_map(|it| real_path(it.as_ref()));
+    if real_path(path).is_some_and(|store| data_dirs.any(|it| store.starts_with(it))) {
         return Err("it is inside a log directory".to_owned());
     }
     Ok(())
+}
+
+/// Resolves the symbolic links in a path whose last part may not exist yet.
+fn real_path(path: &Path) -> Option<PathBuf> {
+    if let Ok(real) = Disk.canonical(path) {
+        return Some(real);
+    }
+    let absolute = Disk.absolute(path);
+    let parent = Disk.canonical(absolute.parent()?).ok()?;
+    Some(parent.join(absolute.file_name()?))
 }
 
 /// Only the last part of the path is created: a missing parent is likely a disk that is not mounted.
