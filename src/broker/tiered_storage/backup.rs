@@ -67,7 +67,8 @@ impl TieredStorage {
 
     /// Allows the deletion of the segments that were given up before this time.
     pub fn release_segments_before(&self, time_ms: i64) {
-        // One wrong clock must not release them all.
+        // The time can come from another broker. If its clock is ahead, it must not release the
+        // segments that are given up from now on.
         let time_ms = time_ms.min(clock::wall_ms());
         self.released_before_ms.store(time_ms, Ordering::Relaxed);
     }
@@ -76,7 +77,7 @@ impl TieredStorage {
         self.links.options.startup_config().backup_enable
     }
 
-    /// Whether a cut may name a segment whose deletion has begun.
+    /// Whether a cut of the backup may still refer to a segment whose deletion has begun.
     pub(crate) fn is_in_backup(&self, deleted: &RemoteSegment) -> bool {
         self.has_backup() && deleted.started_ms >= self.released_before_ms.load(Ordering::Relaxed)
     }

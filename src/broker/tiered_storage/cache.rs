@@ -1,4 +1,5 @@
-//! Downloaded chunks as files in a log directory, from which responses are sent like from a segment.
+//! Downloaded chunks as files in a log directory, from which responses are sent like from a
+//! segment.
 //!
 //! One budget bounds their bytes and their number. Half of it is divided among the positions of the
 //! readers, so that none evicts what another has not finished, and half is for reading ahead. The
@@ -46,7 +47,7 @@ pub(crate) enum Reason {
 /// The checked batches for some offsets. They may be none, if compaction had removed the records.
 pub(crate) struct Download {
     pub(crate) offsets: Range<i64>,
-    /// The leader epoch at the last offset, which tells whether a log still has these records.
+    /// The leader epoch at the last offset, which shows whether a log still has these records.
     pub(crate) last_epoch: Option<LeaderEpoch>,
     /// An offset at or below that of the first batch.
     pub(crate) base_offset: i64,
@@ -246,7 +247,8 @@ impl Cache {
         self.0.lock().evict_if(contains);
     }
 
-    /// Registers a job for an offset. Fails if one runs or has just failed, or if `jobs_max` do run.
+    /// Registers a job for an offset. Fails if one runs or has just failed, or if `jobs_max` do
+    /// run.
     pub(crate) fn begin(
         &self,
         key: PartitionKey,

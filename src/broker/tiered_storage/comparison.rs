@@ -1,9 +1,9 @@
-//! Finds the differences between the list and the store, without I/O.
+//! Finds the differences between `__remote_log_metadata` and the store, without I/O.
 //!
-//! The cluster goes on while the store is listed, so the list is read before and after that. A segment
-//! is announced before its first object is written, and marked before its first object is deleted.
-//! Therefore its objects must exist only if it is finished at both times, and an object is unlisted
-//! only if the list lacked its segment during the whole time.
+//! The cluster goes on while the objects are listed, so the topic is read before and after that. A
+//! segment is announced in it before its first object is written, and so is a deletion before the
+//! first object goes. The objects of a segment must therefore exist only if it is finished at both
+//! times. And an object is *unlisted* only if the topic lacked its segment during the whole time.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
@@ -22,7 +22,7 @@ type SegmentKey = ((TopicId, i32), Uuid);
 /// The size of each object, by its key.
 pub type Sizes = BTreeMap<String, u64>;
 
-/// All partitions of the list, as far as they were read.
+/// All partitions of `__remote_log_metadata`, as far as they were read.
 #[derive(Clone, Default)]
 pub struct WholeList {
     states: BTreeMap<i32, ListState>,
@@ -37,7 +37,7 @@ pub struct WholeList {
 #[derive(Debug, Default)]
 pub struct Comparison {
     pub topics: BTreeMap<TopicId, TopicComparison>,
-    /// The objects whose keys have another layout, except for the owner object.
+    /// The objects whose keys have another layout, except for the owner record and the backup.
     pub other_objects: Vec<String>,
 }
 
@@ -64,7 +64,8 @@ pub struct Unreachable {
     pub cause: Cause,
 }
 
-/// An object of a finished segment that is not as the list says.
+/// An object of a finished segment that is missing, or differs from what `__remote_log_metadata`
+/// says.
 #[derive(Debug)]
 pub struct Damage {
     pub key: String,
@@ -77,7 +78,8 @@ pub struct Damage {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum DamageKind {
     Missing,
-    /// The list has only the size of the log, so other objects are wrong only if they are empty.
+    /// Only the size of the `.log` object is recorded, so the others are wrong only if they are
+    /// empty.
     Empty,
     WrongSize {
         listed: u64,
@@ -87,24 +89,24 @@ pub enum DamageKind {
     OtherStore,
 }
 
-/// An object with our layout whose segment the list lacks.
+/// An object that has the key of a segment, which `__remote_log_metadata` does not have.
 #[derive(Debug)]
 pub struct Unlisted {
     pub key: String,
     pub size: u64,
     pub partition: i32,
     pub start: i64,
-    /// The end offset of its segment, if the list once had that and has recorded its deletion.
+    /// The end offset of its segment, if that segment was once listed and is recorded as deleted.
     pub forgotten_end: Option<i64>,
 }
 
 impl WholeList {
-    /// The offset from which a partition of the list must be read next.
+    /// The offset from which a partition must be read next.
     pub fn next_offset(&self, index: i32) -> i64 {
         self.states.get(&index).map_or(0, |it| it.next_offset)
     }
 
-    /// Applies batches of one partition of the list. Fails with the offset of a damaged one.
+    /// Applies batches of one partition. Fails with the offset of a damaged batch.
     pub fn apply_batches(&mut self, index: i32, bytes: &[u8]) -> Result<(), i64> {
         // The state is taken out, so that `remember` can borrow the rest.
         let mut state = self.states.remove(&index).unwrap_or_default();
@@ -130,8 +132,9 @@ impl WholeList {
         }
     }
 
-    /// Whether another cluster has used the store last, and does not share it with this one. The list
-    /// must be read after the owner and the objects.
+    /// Whether another cluster has used the store last, and does not share it with this one. The
+    /// topic must be read after the owner record and the objects, or this cluster's own newest
+    /// token or upload could be missing from it.
     pub fn is_behind(
         &self,
         owner: &Owner,
@@ -150,6 +153,7 @@ impl WholeList {
         }
     }
 
+    /// Whether the topic has the record of this fencing token.
     pub fn has_token(&self, token: FencingToken) -> bool {
         self.tokens.contains(&token.id)
     }
@@ -163,8 +167,8 @@ impl WholeList {
     }
 }
 
-/// Compares the objects with the list as it was before and after they were listed. `store` is the id
-/// in the owner object.
+/// Compares the objects with `__remote_log_metadata` as it was before and after they were listed.
+/// `store` is the id in the owner record.
 pub fn compare(
     before: &WholeList,
     sizes: &Sizes,
@@ -352,7 +356,7 @@ mod tests {
         }
     }
 
-    /// The list after this many steps in the life of the segment.
+    /// `__remote_log_metadata` after this many steps in the life of the segment.
     fn list_after(steps: usize) -> WholeList {
         let started = segment().to_record(&partition(), COPY_STARTED);
         let updates = [COPY_FINISHED, DELETE_STARTED, DELETE_FINISHED].map(|state| {

@@ -1,8 +1,9 @@
-//! Lets a leader whose log ends before the records in the store continue behind them, as a new
+//! Lets a leader whose log ends before the records in the store continue after them, as a new
 //! follower does. That happens after the loss of its disk, an unclean election, or a restore.
 //!
-//! The replica holds such a leader back, so that no offset is used twice. Only a log that has got no
-//! records of a later epoch is continued. Otherwise the segments stay hidden until they expire.
+//! Such a leader is *held*: it serves no clients until this is decided, so that no offset is used
+//! twice. A log is continued only if it has no records of a later epoch than the remote ones.
+//! Otherwise it has replaced them, and their segments stay hidden until they expire.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -31,19 +32,20 @@ const LOGGER: &str = "barnabas::tiered::continuation";
 
 const RETRY_DELAY_MIN: Duration = Duration::from_millis(10);
 const RETRY_DELAY_MAX: Duration = Duration::from_secs(1);
-/// The wait for the list before the store is searched instead, which takes a request for each segment.
+/// How long a leader waits for `__remote_log_metadata` before it searches the store instead, which
+/// takes a request for each segment.
 const WAIT_FOR_LIST: Duration = Duration::from_secs(10);
 const SEARCHES_AT_ONCE: usize = 8;
 
 #[derive(Clone, Copy)]
 struct LogEnd {
     offset: i64,
-    /// The end of the last epoch with records, and that epoch. Later ones have only markers, such as
-    /// those with which a restored cluster aborts the transactions that were open at its backup.
+    /// The end of the last epoch with records, and that epoch. Later ones have only markers, such
+    /// as those with which a restored cluster aborts the transactions that were open at its backup.
     of_records: i64,
     last_epoch: Option<LeaderEpoch>,
-    /// Whether its records were all deleted, and its election was clean. Such a log has lost nothing,
-    /// and no longer shows whether it has replaced the segments beyond it.
+    /// Whether its records were all deleted, and its election was clean. Such a log has lost
+    /// nothing, and no longer shows whether it has replaced the segments beyond it.
     is_emptied: bool,
 }
 
@@ -81,7 +83,7 @@ fn reaches_beyond(listed: &PartitionSegments, partition: &Partition) -> bool {
     listed.finished.values().any(|it| it.offsets.end > end)
 }
 
-/// The segments behind which the leader in `epoch` may continue, the best one first.
+/// The segments after which the leader in `epoch` may continue, the best one first.
 fn candidates(
     listed: &PartitionSegments,
     end: LogEnd,
@@ -102,8 +104,8 @@ fn candidates(
     fitting
 }
 
-/// The start of a log that continues with a history. Retention has usually gone on since the upload
-/// of that history, which only the list shows.
+/// The start offset of a log that continues with the history of a remote segment. Retention has
+/// usually deleted more since that history was uploaded, which only `__remote_log_metadata` shows.
 fn log_start_after(listed: &PartitionSegments, end: LogEnd, of_history: i64) -> i64 {
     let kept = listed
         .finished
@@ -118,7 +120,8 @@ fn log_start_after(listed: &PartitionSegments, end: LogEnd, of_history: i64) -> 
 }
 
 impl TieredStorage {
-    /// Holds a leader if the list has records that it lacks, as after an adoption.
+    /// Holds a leader if `__remote_log_metadata` has records that its log lacks, as after `barnabas
+    /// tiered adopt`.
     pub(crate) async fn hold_if_behind(
         &self,
         partition: &Arc<Partition>,
@@ -136,7 +139,9 @@ impl TieredStorage {
         }
         let end = LogEnd::of(partition, &self.metadata().image).await?;
         let is_behind = listed.with_partition(key, |it| !candidates(it, end, epoch).is_empty())?;
-        // A producer that still waits must not take the records of the store for its own.
+        // A producer may be waiting for the high watermark to pass its records. If the log were
+        // continued now, the records from the store would take those offsets, and the producer
+        // would be acknowledged for records that are gone. So this waits for a later round.
         if is_behind && partition.high_watermark() < end.offset {
             return Ok(());
         }
@@ -167,8 +172,9 @@ impl TieredStorage {
         let Some(epoch) = partition.held_epoch() else {
             return;
         };
-        // The disaster before a rebuild may have left the list without enough replicas. A list that can be
-        // read decides alone, since it also shows whether this is the right store.
+        // The disaster that led to a rebuild of the quorum may have left `__remote_log_metadata`
+        // without enough replicas, so the store is searched as well. If the topic can be read, it
+        // decides alone, since it also shows whether this is the right store.
         let is_complete = partition.is_held_for_rebuild()
             && tokio::select! {
                 biased;
@@ -189,7 +195,8 @@ impl TieredStorage {
         }
     }
 
-    /// Returns when the step has succeeded or never can, or the leader is no longer held in this epoch.
+    /// Returns when the step has succeeded or never can, or the leader is no longer held in this
+    /// epoch.
     async fn retry_while_held<F: Future<Output = Result<(), Fault>>>(
         &self,
         partition: &Partition,
@@ -204,7 +211,8 @@ impl TieredStorage {
                     let consequence = "a leader goes on without newer records in remote storage";
                     return self.report(consequence, &partition.name, &fault);
                 }
-                // The list has no leader for a moment after a start or a failure.
+                // `__remote_log_metadata` has no leader for a moment after a start or a failure, so
+                // only a failure that lasts is reported.
                 Err(fault) if delay == RETRY_DELAY_MAX => {
                     let consequence =
                         "a leader that may lack records in remote storage serves no client";
@@ -308,6 +316,8 @@ impl TieredStorage {
             let here = listed.finished.values().filter(|it| it.is_in(store));
             let epochs = Arc::new(LeaderEpochs::load(history.epochs.iter().copied()));
             let cover = Cover::new(here.map(|it| (it, false)), epochs, history.log_start);
+            // Continuing discards the local records, so the store must first prove to have intact
+            // copies of them.
             let given_up = log.local_start().0.max(history.log_start)..end.of_records;
             if !given_up.is_empty() {
                 if let Some(hole) = cover.first_hole(given_up.clone()) {
@@ -329,8 +339,8 @@ impl TieredStorage {
         Err(failure)
     }
 
-    /// Ends the transactions that are open since the remote part. They had all ended before its upload,
-    /// and its last segment has the outcome, but their markers are lost.
+    /// Ends the transactions that are open since the remote part. They had all ended before its
+    /// upload, and its last segment has the outcome, but their markers are lost.
     async fn end_lost_transactions(
         &self,
         partition: &Arc<Partition>,

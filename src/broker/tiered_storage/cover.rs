@@ -1,8 +1,9 @@
-//! Which remote segment has each offset of one replica's log.
+//! The *cover* of a log: which remote segment has each of its offsets.
 //!
 //! Segments overlap, because replicas begin theirs at different offsets. And after an unclean
-//! election, some have records that the log has not. Two logs with the same leader epoch at an offset
-//! are equal up to that offset, so each segment counts as far as its epochs agree with the log.
+//! election, some have records that the log has not. Two logs with the same leader epoch at an
+//! offset are equal up to that offset, so each segment counts as far as its epochs agree with the
+//! log.
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -78,8 +79,8 @@ impl Cover {
         !self.within(&offsets).iter().any(|it| it.is_damaged) && self.first_hole(offsets).is_none()
     }
 
-    /// The offset below which the records from `offset` on may leave the disk (rule 2). It is the
-    /// end of a whole segment, because only there can a new replica continue the log.
+    /// The offset below which the records from `offset` on may leave the disk. It is the end of a
+    /// whole segment, because only there can a new replica continue the log.
     pub(crate) fn end_of_copies_from(&self, offset: i64) -> i64 {
         let mut reached = offset;
         let mut end = offset;

@@ -1,6 +1,6 @@
-//! The leader applies the retention of the whole log, and releases the remote segments below its
-//! start (rule 3) and hidden ones that have expired (rule 4). This needs no request to the store:
-//! `removal` deletes the objects.
+//! The leader applies the retention of the whole log. It then records the deletion of the remote
+//! segments below the log start offset, and of expired ones whose records the log has replaced.
+//! This needs no request to the store: `removal` deletes the objects.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -71,12 +71,14 @@ impl TieredStorage {
             return Ok(());
         }
         let local = partition.local_segments().await?;
-        // The metrics get this from a job that goes on while an upload hangs.
+        // The metrics need this. It is computed here because this job goes on while an upload
+        // hangs.
         if let Some(tiering) = log.config().tiering {
             let waited_below = plan::waited_below(&local, tiering, clock::wall_ms());
             self.with_view(partition, |view| view.waited_below = waited_below);
         }
-        // A log that is all on the disk expires also while the list is not available.
+        // A log that is all on the disk expires even while `__remote_log_metadata` is not
+        // available.
         let mut cover = Arc::<Cover>::default();
         if log.has_remote_part() {
             cover = self.cover(partition, freshness).await?;
@@ -120,7 +122,8 @@ impl TieredStorage {
             .await?;
         let store = Some(self.store_id().await?);
         let log_start = listed.with_partition(partition.key(), |it| {
-            // A broker with a wrong URL or mount sees a hole where the records are in the right store.
+            // A broker with a wrong URL or mount sees a hole where the records are in the right
+            // store.
             let elsewhere = it
                 .finished
                 .values()
@@ -170,6 +173,8 @@ impl TieredStorage {
         if expired.is_empty() {
             return Ok(());
         }
+        // Any in-sync replica can become the leader, and would serve the offsets from its own log
+        // start offset on. So a segment has to stay until all of them have passed it.
         let _ = commit::wait_until_deleted_by(partition, log_start, clock::sleep(FOLLOWER_TIMEOUT))
             .await;
         let replicated = partition.replicated_log_start(epoch).await?;
@@ -185,6 +190,10 @@ impl TieredStorage {
         if expired.is_empty() {
             return Ok(());
         }
+        // This broker may have been frozen and replaced as the leader, and the new leader may need
+        // these segments. Metadata that is newer than the decision above rules that out. A later
+        // leader was in sync and so has passed them too, or else `skip_deleted_records` raises its
+        // log start offset.
         let image = self.current_metadata().await?.image;
         if image
             .partition_by_id(key.0, key.1)

@@ -1,4 +1,5 @@
-//! Each replica deletes the local segments that are past the local retention and copied (rule 2).
+//! Each replica deletes the local segments that are past the local retention, once it has verified
+//! their copies in the store.
 
 use std::sync::Arc;
 
@@ -37,7 +38,8 @@ impl TieredStorage {
         let Some(tiering) = log.config().tiering.filter(|_| log.size() > 0) else {
             return Ok(());
         };
-        // The sooner the options are seen, the fewer copies count as older than they.
+        // This notes the options of the topic. The sooner that happens, the fewer copies are older
+        // than them and need an extra record in `confirmed_cover`.
         self.options_unchanged_since(partition);
         let local = partition.local_segments().await?;
         let Some(expired) = plan::local_expiry(&local, tiering, status_of(partition)) else {
@@ -57,8 +59,8 @@ impl TieredStorage {
         Ok(())
     }
 
-    /// Deletes the first segments, which have these ends, as far as they are copied. Returns whether
-    /// all of them are.
+    /// Deletes the first segments, which have these ends, as far as they are copied. Returns
+    /// whether all of them are.
     async fn delete_if_copied(
         &self,
         partition: &Arc<Partition>,
@@ -99,6 +101,7 @@ impl TieredStorage {
         if self.is_directory() {
             self.read_owner().await?;
         }
+        // If tiering was switched off during the checks, the copies may already be being deleted.
         if self.options_unchanged_since(partition) != since {
             return Err(Fault::Obsolete);
         }
@@ -108,9 +111,12 @@ impl TieredStorage {
         Ok(ends.last() == Some(&end))
     }
 
-    /// A current cover whose copies from `start` on no earlier decision can delete. The topic may
-    /// have been switched off and on since a copy was made, and the deletions be on their way to the
-    /// list. After one more record about the partition, they have either arrived or have no effect.
+    /// Returns a current cover whose copies from `start` on no earlier decision can delete.
+    ///
+    /// Tiering may have been switched off and on again since a copy was made, and the records that
+    /// delete the copies may still be on their way to `__remote_log_metadata`. So this declares one
+    /// such copy finished again. Those records have then either arrived, and the cover shows that,
+    /// or they arrive later and are ignored.
     async fn confirmed_cover(
         &self,
         partition: &Partition,
@@ -150,7 +156,8 @@ impl TieredStorage {
         results.into_iter().collect()
     }
 
-    /// A follower with another store than its leader would keep its segments without a word.
+    /// Fails if the copies are in another store than that of this broker. A follower with a wrong
+    /// URL would otherwise keep its segments for ever, without an error in its log.
     async fn check_store_is_shared(&self, partition: &Partition, offset: i64) -> Result<(), Fault> {
         let listed = self
             .list

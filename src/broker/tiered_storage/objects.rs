@@ -1,8 +1,8 @@
-//! The three objects of a segment, and the requests for them. Each request has a deadline, so a store
-//! that hangs stops no job for ever.
+//! The three objects of a segment, and the requests for them. Each request has a deadline, so a
+//! store that hangs stops no job for ever.
 //!
-//! A key is `TOPIC-TOPIC_ID/PARTITION/START_OFFSET-SEGMENT_ID.SUFFIX`. The id is new for each attempt,
-//! so no object is ever overwritten.
+//! A key is `TOPIC-TOPIC_ID/PARTITION/START_OFFSET-SEGMENT_ID.SUFFIX`. The id is new for each
+//! attempt, so no object is ever overwritten.
 
 use std::ops::Range;
 use std::pin::pin;
@@ -241,7 +241,8 @@ impl Objects {
         Err(damaged(key, "it is too short"))
     }
 
-    /// Explains a failed read. If the store hangs, this must not delay the report of that much more.
+    /// Explains a failed read. If the store hangs, this must not delay the report of that much
+    /// more.
     pub async fn is_shorter(&self, key: &str, bytes: u64) -> bool {
         let size = clock::timeout(Duration::from_secs(5), self.head(key)).await;
         matches!(size, Ok(Ok((size, _))) if size < bytes)
@@ -268,7 +269,8 @@ impl Objects {
         Ok(parse_manifest(key, &bytes))
     }
 
-    /// The key of a manifest of the partition whose segment has, or may have, records from an offset on.
+    /// The key of a manifest of the partition whose segment has, or may have, records from an
+    /// offset on.
     pub(crate) async fn find_records_from(
         &self,
         partition: &TopicIdPartitionEntry,

@@ -10,7 +10,8 @@ use tokio::sync::OwnedSemaphorePermit;
 #[derive(Default)]
 pub(crate) struct PartBuffers(Mutex<Weak<Spares>>);
 
-/// The buffers of parts that were sent. With those in use, they never exceed the permits at their peak.
+/// The buffers of parts that were sent. With those in use, they never exceed the permits at their
+/// peak.
 #[derive(Default)]
 pub(crate) struct Spares(Mutex<Vec<Vec<u8>>>);
 

@@ -1,8 +1,9 @@
 //! The part of a chunk that one reader gets while the cache has no room for a whole chunk for each.
 //!
-//! The checksum of a chunk cannot verify a part of it. The checksum of each batch does, together with
-//! a comparison of the fields that it omits: the base offset and the leader epoch. That is impossible
-//! for old formats and for the gaps of a formerly compacted log, whose chunks therefore stay whole.
+//! The checksum of a chunk cannot verify a part of it. The checksum of each batch does, together
+//! with a comparison of the fields that it omits: the base offset and the leader epoch. That is
+//! impossible for old formats and for the gaps of a formerly compacted log, whose chunks therefore
+//! stay whole.
 
 use std::ops::Range;
 

@@ -1,5 +1,7 @@
-//! Finds out that the metadata of this broker is current, although the broker, and the controller with
-//! it, may just have been frozen for any time.
+//! Makes sure that the metadata of this broker is current. The broker, and the controller with it,
+//! may just have been frozen for any time, so the controller's word is not enough: it may have been
+//! replaced without having noticed. It counts only once a majority of the voters has fetched from
+//! it after the question.
 
 use std::time::Duration;
 
@@ -45,7 +47,9 @@ impl TieredStorage {
             return Some(*quorum.high_watermark().borrow());
         }
         let mut state = self.describe_quorum().await?;
-        // The first response of a voter may have waited in a buffer since before the freeze.
+        // A fetch that the controller handles now may have waited in a socket buffer since before
+        // the freeze, and then proves nothing. A voter sends its next fetch only after the
+        // response, so a second one does.
         for _ in 0..2 {
             let epoch = state.leader_epoch;
             let since_ms = time_of(&state)?;
@@ -57,7 +61,8 @@ impl TieredStorage {
                     .filter(|it| it.leader_epoch == epoch)?;
             }
         }
-        // A new controller knows the high watermark only later, but its log has all that is committed.
+        // A new controller knows the high watermark only later, but its log has all that is
+        // committed.
         let leader = state
             .current_voters
             .iter()

@@ -1,5 +1,5 @@
-//! Finds the records of a tiered partition that no consumer can reach, from what its leader reports to a
-//! client. It is the view of `cover` for tools, which cannot see the log.
+//! Finds the records of a tiered partition that no consumer can reach, from what its leader reports
+//! to a client. It is the view of `cover` for tools, which cannot see the log.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -13,8 +13,8 @@ pub struct LogBounds {
     pub local_start: i64,
     /// The high watermark.
     pub end: i64,
-    /// For each epoch that was asked for and that is not newer than the leader's: the newest epoch of
-    /// the log up to it, and the offset at which that ends (OffsetForLeaderEpoch).
+    /// For each epoch that was asked for and that is not newer than the leader's: the newest epoch
+    /// of the log up to it, and the offset at which that ends (OffsetForLeaderEpoch).
     pub epoch_ends: BTreeMap<i32, (i32, i64)>,
 }
 
@@ -24,7 +24,7 @@ pub enum Cause {
     Hole,
     /// A listed segment has records that the log lacks, or has replaced by others.
     Hidden,
-    /// A complete segment that has not expired was never in the list.
+    /// A complete segment that has not expired was never in `__remote_log_metadata`.
     Unlisted,
 }
 

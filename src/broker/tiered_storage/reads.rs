@@ -1,8 +1,9 @@
-//! Downloads remote records into the cache. A download is a job of its own, so it outlives the fetch
-//! that has started it, and a store that is slower than any fetch waits still lets consumers advance.
+//! Downloads remote records into the cache. A download is a job of its own, so it outlives the
+//! fetch that has started it, and a store that is slower than any fetch waits still lets consumers
+//! advance.
 //!
-//! The first read of a chunk starts the downloads of the next ones. With more readers than the cache
-//! has chunks for, each gets a portion of a chunk at a time, and nothing is read ahead.
+//! The first read of a chunk starts the downloads of the next ones. With more readers than the
+//! cache has chunks for, each gets a portion of a chunk at a time, and nothing is read ahead.
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -184,7 +185,7 @@ impl TieredStorage {
         Box::pin(async { receiver.await.unwrap_or(Err(RemoteFault::Pending)) })
     }
 
-    /// Logs why a read has failed, and returns what its client is told.
+    /// Logs why a read has failed, and returns the fault for its client.
     async fn fail_read(&self, partition: &Partition, mut fault: Fault) -> RemoteFault {
         // All objects seem to be missing while a directory is not mounted.
         if fault.is_loss()
@@ -231,7 +232,8 @@ impl TieredStorage {
         Ok(())
     }
 
-    /// A cover for which the list was read again if it lacks some of these offsets.
+    /// Returns the cover of a partition. If it lacks some of these offsets, `__remote_log_metadata`
+    /// is read again first, since they may have been uploaded recently.
     async fn cover_without_hole(
         &self,
         partition: &Partition,
@@ -504,9 +506,9 @@ struct ChunkAhead {
     size: u64,
 }
 
-/// The chunks from `offset` on. If the indexes of a segment are not loaded yet, only its first chunk
-/// is known. The rest of it is then one more item with the same offset, which starts no download but
-/// counts against the limit for reading ahead.
+/// The chunks from `offset` on. If the indexes of a segment are not loaded yet, only its first
+/// chunk is known. The rest of it is then one more item with the same offset, which starts no
+/// download but counts against the limit for reading ahead.
 fn chunks_from(
     cover: &Cover,
     offset: i64,
@@ -539,8 +541,8 @@ fn chunks_from(
     })
 }
 
-/// Keeps of the portion with `offset` what belongs to its piece. Without records from that offset on,
-/// the result is the gap up to the end of the piece.
+/// Keeps of the portion with `offset` what belongs to its piece. Without records from that offset
+/// on, the result is the gap up to the end of the piece.
 fn cut_to_piece(
     cover: &Cover,
     piece: &Piece,

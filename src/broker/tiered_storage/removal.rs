@@ -1,5 +1,6 @@
-//! Deletes objects. The leader of a partition of the list does that for all segments in it, since a
-//! deleted topic has no leader of its own. Each duty stays in the list until it is done.
+//! Deletes objects from the store. The leader of a partition of `__remote_log_metadata` does that
+//! for all segments that the partition lists, since a deleted topic has no leader of its own. A
+//! segment stays listed until its objects are gone, so a deletion that is interrupted is repeated.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -54,8 +55,13 @@ impl TieredAtStart {
     }
 }
 
-/// Metadata that is older than the segments, or that was rebuilt since, may lack a topic that nobody
-/// has deleted (rule 5). Every broker starts after a rebuild, and so knows the topics that have survived it.
+/// A topic that the metadata lacks is not necessarily deleted. This broker's metadata may be older
+/// than the topic, or the quorum may have been rebuilt from a backup that lacks it. So its absence
+/// counts only if the metadata has passed an offset at which the topic was tiered, with no rebuild
+/// in between.
+///
+/// An upload from before a rebuild gives no such offset. But every broker starts after a rebuild,
+/// so `start` has one for each topic that has survived it.
 fn fate_of(segments: &PartitionSegments, metadata: &PublishedImage, start: &TieredAtStart) -> Fate {
     let key = segments.partition.key();
     let offset = metadata.end_offset;
@@ -78,8 +84,9 @@ fn fate_of(segments: &PartitionSegments, metadata: &PublishedImage, start: &Tier
     }
 }
 
-/// Whether the broker of an unfinished copy has probably stopped working on it. A mistake costs only
-/// that copy (rule 4).
+/// Whether the broker of an unfinished copy has probably stopped working on it. A mistake costs
+/// only that upload: no replica relies on an unfinished copy, and the record that gives it up has
+/// no effect on one that has finished first.
 fn is_abandoned(copy: &RemoteSegment, key: PartitionKey, metadata: &PublishedImage) -> bool {
     let Some(origin) = copy
         .origin
@@ -120,7 +127,7 @@ fn has_duties(
 }
 
 impl TieredStorage {
-    /// Does what one partition of the list asks for.
+    /// Carries out the deletions that are due in one partition of `__remote_log_metadata`.
     pub(crate) async fn remove_objects(
         &self,
         list_partition: PartitionKey,
@@ -197,8 +204,12 @@ impl TieredStorage {
         Ok(())
     }
 
-    /// The topic may be tiered again by now, so this needs current metadata. If it is tiered again
-    /// before the records arrive, a replica that relies on a copy takes their effect away.
+    /// Begins the deletion of all segments of a topic whose tiering was switched off.
+    ///
+    /// The topic may be tiered again by now, so this needs current metadata. It can also be tiered
+    /// again while these records are on their way. They are therefore conditional: a replica that
+    /// relies on one of the copies declares it finished again first, which cancels them (see
+    /// `confirmed_cover`).
     async fn release_all(&self, segments: &PartitionSegments) -> Result<(), Fault> {
         let finished = Vec::from_iter(segments.finished.values().filter(|it| it.is_in(None)));
         let name = &segments.partition;
@@ -218,7 +229,9 @@ impl TieredStorage {
         Ok(())
     }
 
-    /// Fails if this broker cannot reach the store in which these segments are, or must not delete there.
+    /// Fails if these segments are in another store than that of this broker, or if it must not
+    /// delete there. In another store their objects would be missing, which counts as a successful
+    /// deletion, and the segments would be forgotten while their real objects remain.
     async fn verify_store_of<'a>(
         &self,
         segments: impl IntoIterator<Item = &'a Arc<RemoteSegment>>,
@@ -251,7 +264,8 @@ impl TieredStorage {
         Ok(())
     }
 
-    /// Deletes all objects of a partition whose topic is deleted, also those that the list lacks.
+    /// Deletes all objects of a partition whose topic is deleted, including those of segments that
+    /// are not listed.
     async fn purge(&self, segments: &PartitionSegments) -> Result<(), Fault> {
         let name = &segments.partition;
         let key = segments.partition.key();
@@ -268,7 +282,8 @@ impl TieredStorage {
             self.record(key, begun.into()).await?;
         }
         if self.has_backup() {
-            // These records store the time from which the segments wait.
+            // The backup keeps a segment for a while after its deletion has begun. These records
+            // store that time.
             let begun = segments
                 .finished
                 .keys()

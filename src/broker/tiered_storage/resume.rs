@@ -1,7 +1,8 @@
 //! Lets a follower skip the records that its leader has only in remote storage (TierStateMachine).
 //!
 //! The follower continues at the end of a remote segment, with the leader epochs and the producers
-//! that the segment has. The segment must agree with the log of the leader, and reach its local part.
+//! that the segment has. The segment must agree with the log of the leader, and reach its local
+//! part.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -157,7 +158,8 @@ impl TieredStorage {
                 Err(fault) => return Err(fault),
             };
             history.log_start = history.log_start.max(log_start);
-            // This replica will lack the records that it skips, also those that the leader still has.
+            // This replica will lack the records that it skips, also those that the leader still
+            // has.
             let epochs = Arc::new(LeaderEpochs::load(history.epochs.iter().copied()));
             let cover = Cover::new(
                 segments.iter().map(|it| (it, false)),
@@ -177,7 +179,8 @@ impl TieredStorage {
         Err(failure)
     }
 
-    /// The history with which a replica continues behind a segment, while its leader has this epoch.
+    /// The history with which a replica continues behind a segment, while its leader has this
+    /// epoch.
     pub(crate) async fn history_after(
         &self,
         partition: &Partition,

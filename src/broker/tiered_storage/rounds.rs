@@ -1,7 +1,7 @@
 //! Starts tiered storage, and then its jobs every `remote.log.manager.task.interval.ms`.
 //!
-//! Each partition has separate jobs, so a store that hangs delays neither the retention of the whole
-//! log nor the jobs of other kinds. All of them run on one thread, and the reads on another.
+//! Each partition has separate jobs, so a store that hangs delays neither the retention of the
+//! whole log nor the jobs of other kinds. All of them run on one thread, and the reads on another.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -33,7 +33,7 @@ enum Kind {
     Upload,
     LocalRetention,
     Expiry,
-    /// The job of a partition of the list.
+    /// The job of a partition of `__remote_log_metadata`.
     Removal,
 }
 
@@ -43,7 +43,9 @@ impl TieredStorage {
     pub async fn check_store(&self) -> Result<(), String> {
         let find_owner = async {
             match Owner::read(&self.objects).await? {
-                // Otherwise the list decides, which cannot be read before the broker has started.
+                // If `__remote_log_metadata` exists, the store may be claimed only if that topic
+                // has no segments. It cannot be read before the broker has started, so a later
+                // check decides.
                 None if self.list.topic().is_none() => self.claim().await.map(Some),
                 owner => Ok(owner),
             }

@@ -73,12 +73,13 @@ impl FromIterator<u64> for Amount {
 pub struct PartitionStats {
     /// The finished copies, also those that overlap or wait for their deletion.
     pub remote: Amount,
-    /// How long the last round has taken to add up their sizes from the list in memory.
+    /// How long the last round took to add up their sizes, which are in memory.
     pub size_computation: Duration,
     /// The closed local segments without a copy. This is read from the log, so it also grows while
     /// an upload hangs.
     pub copy_lag: Amount,
-    /// The part of the copy lag that `remote.copy.lag.ms` and `remote.copy.lag.bytes` do not explain.
+    /// The part of the copy lag that `remote.copy.lag.ms` and `remote.copy.lag.bytes` do not
+    /// explain.
     pub overdue_bytes: u64,
     /// The copies below the log start offset whose objects are not deleted yet.
     pub delete_lag: Amount,

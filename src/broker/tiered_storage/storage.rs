@@ -51,7 +51,8 @@ const LOGGER: &str = "barnabas::tiered::storage";
 
 /// The time between two log lines about the same kind of failure.
 const LOG_INTERVAL: Duration = Duration::from_secs(60);
-/// The least time for which a segment counts as damaged. Its objects may have been restored by then.
+/// The least time for which a segment counts as damaged. Its objects may have been restored by
+/// then.
 const DAMAGE_MEMORY: Duration = Duration::from_secs(60);
 /// The parts of segments that all uploads and checks of any broker may have in memory together.
 const TRANSFER_BUFFERS_MIN: i32 = 5;
@@ -85,7 +86,7 @@ pub struct TieredStorage {
     pub links: BrokerLinks,
     pub(crate) location: StoreLocation,
     pub objects: Objects,
-    /// The id in the owner object, once that was read.
+    /// The id of the store in its owner record, once that was read.
     pub(crate) store_id: Mutex<Option<Uuid>>,
     pub(crate) ownership: OwnerChecks,
     /// The backup needs no segment whose deletion has begun before this time.
@@ -135,7 +136,8 @@ pub(crate) struct View {
     pub(crate) delete_lag: Amount,
     /// The end of the local segments that have waited as long as their topic demands before a copy.
     pub(crate) waited_below: i64,
-    /// The last change of the list after which the leader has compared the end of its log with it.
+    /// The value of `PartitionSegments::changed_at` when the leader last compared the end of its
+    /// log with the remote segments.
     pub(crate) compared_at: Option<i64>,
     /// The search of a follower, with the leader epoch for which it was begun.
     pub(crate) resume: Option<(LeaderEpoch, Resume)>,
@@ -276,7 +278,8 @@ impl TieredStorage {
         if log.has_remote_part() && log.epoch_at(log.local_start().0 - 1).is_none() {
             Box::pin(self.restore_epochs(partition.key(), &listed)).await?;
         }
-        // The epochs are cut after the start has risen, so they reach down to this start.
+        // The epochs are read before the log start offset. Old epochs are dropped only after that
+        // offset has risen, so in this order they always reach down to it.
         let epochs = log.epochs();
         let log_start = log.log_start_offset();
         let store = *self.store_id.lock();
@@ -307,8 +310,9 @@ impl TieredStorage {
         Ok(cover)
     }
 
-    /// A recovery finds only the epochs of local batches, so a log with a damaged file of epochs would
-    /// agree with no copy. It gets the newest history that fits its local records.
+    /// Restores the leader epochs of a log's remote part. If the file of epochs was damaged,
+    /// recovery finds only those of the local batches, and the log would agree with no remote
+    /// segment. It gets the epochs of the newest segment that fits its first local record.
     async fn restore_epochs(&self, key: PartitionKey, listed: &Followed) -> Result<(), Fault> {
         let partition = self.links.replicas.hosted_partition(key.0, key.1)?;
         let start = partition.reader().local_start().0;
@@ -397,7 +401,7 @@ impl TieredStorage {
         })
     }
 
-    /// The record that gives a copy up, unless it has finished before (rule 4).
+    /// The record that gives a copy up, unless that copy has finished before the record arrives.
     pub(crate) fn give_up(&self, partition: &TopicIdPartitionEntry, id: Uuid) -> ListRecord {
         self.delete_if(partition, id, record::IF_UNFINISHED.into())
     }
@@ -415,7 +419,7 @@ impl TieredStorage {
         deletion
     }
 
-    /// Appends any number of records about one partition to the list.
+    /// Appends any number of records about one partition to `__remote_log_metadata`.
     pub(crate) async fn record(
         &self,
         key: PartitionKey,
@@ -427,13 +431,15 @@ impl TieredStorage {
         Ok(())
     }
 
-    /// Appends one batch of them, and returns the list with it.
+    /// Appends one batch of such records, and returns the state that includes it.
     pub(crate) async fn append(
         &self,
         key: PartitionKey,
         records: &[ListRecord],
     ) -> Result<Arc<Followed>, Fault> {
         let appended = self.list.append(key, records).await;
+        // A copy of the cluster from before these records must be fenced soon. Even a failed append
+        // may have been committed.
         self.ownership.is_renewal_due.store(true, Ordering::Relaxed);
         appended
     }
@@ -452,7 +458,7 @@ impl TieredStorage {
         };
         match fault {
             _ if !is_due => debug!(%partition, "{consequence}: {fault}"),
-            // The list is away for a moment whenever a broker stops.
+            // These occur for a moment whenever a broker stops.
             Fault::List(_) | Fault::Unconfirmed | Fault::NoLeader => {
                 warn!(%partition, "{consequence} for now: {fault}");
             }
@@ -490,7 +496,7 @@ impl TieredStorage {
         self.cache.stats()
     }
 
-    /// The segments of deleted topics in the partitions of the list that this broker leads.
+    /// The segments of deleted topics whose objects this broker has yet to delete.
     pub fn lag_of_deleted_topics(&self) -> Amount {
         let list = self.list_id();
         let mut lag = Amount::default();

@@ -1,7 +1,8 @@
-//! The leader copies closed segments to the store, oldest first (rule 1).
+//! The leader copies closed segments to the store, oldest first.
 //!
-//! A copy is announced in the list before its first object, so that no crash leaves objects of which
-//! the list knows nothing. It counts only after the record that says it has finished.
+//! A copy is announced in `__remote_log_metadata` before its first object is written, so that no
+//! crash leaves objects that nobody would delete. It counts only after a further record declares it
+//! finished.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -35,14 +36,17 @@ const LOGGER: &str = "barnabas::tiered::upload";
 pub(crate) const PART_BYTES: usize = 5 << 20;
 const CREATION_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Fails once this broker should no longer copy the partition. While it leads, nothing is truncated.
+/// Fails once this broker should no longer copy the partition. While it leads, nothing is
+/// truncated.
 fn check_duty(partition: &Partition, epoch: LeaderEpoch) -> Result<Tiering, Fault> {
     partition.check_leader(epoch.0)?;
     let tiering = partition.reader().config().tiering;
     tiering.filter(|it| !it.is_read_only).ok_or(Fault::Obsolete)
 }
 
-/// The end of the records that may be copied (rule 1).
+/// The end of the records that may be copied. Below the last stable offset they are committed, and
+/// the outcome of their transactions is known. They must also be synced, or a power loss could
+/// leave the log shorter than its own copy.
 fn stable_end(partition: &Partition) -> i64 {
     partition
         .offsets()
@@ -57,7 +61,8 @@ impl TieredStorage {
         freshness: Freshness,
     ) -> Result<(), Fault> {
         let epoch = partition.check_leader(-1)?.leader_epoch;
-        // The list comes before the first upload, because the mark of the store needs it.
+        // `__remote_log_metadata` must exist before the first upload, because the fencing token of
+        // the store is a record in it.
         self.create_list().await?;
         self.hold_if_behind(partition, epoch, freshness).await?;
         self.give_up_own_copies(partition, freshness).await?;
@@ -82,8 +87,9 @@ impl TieredStorage {
         result
     }
 
-    /// Each failed upload adds records to the list, which on a full disk use up its reserve. While the
-    /// store refuses all writes, about one partition in each round therefore tries for the others.
+    /// Each failed upload adds records to `__remote_log_metadata`, which on a full disk use up the
+    /// reserved space. While the store refuses all writes, only about one partition in each round
+    /// therefore tries again.
     fn may_try_upload(&self, partition: &Partition) -> bool {
         let refused = self.refused_uploads.lock();
         !refused.contains(&partition.key()) || random::random_below(refused.len() as u64) == 0
@@ -220,7 +226,10 @@ impl TieredStorage {
         let is_finished = listed
             .and_then(|it| it.with_partition(key, |it| it.finished.contains_key(&segment.id)));
         if written.is_err() || matches!(is_finished, Ok(false)) {
-            // Another broker may have removed the first objects, and forgotten the segment.
+            // Another broker may have given this copy up, deleted its first objects and forgotten
+            // it. Nobody else would then delete those that were written later. This needs no permit
+            // to delete: the keys have this upload's random id, and the copy does not count as
+            // finished.
             let _ = self
                 .objects
                 .delete(objects::keys(&name, &segment).into())
@@ -262,7 +271,8 @@ impl TieredStorage {
         } else {
             let parts = stream::iter((0..closed.size).step_by(PART_BYTES)).then(read);
             let tag = self.objects.put_parts(&key(LOG), parts.boxed()).await?;
-            // Some servers end an upload with a tag that is empty, or lacks the quotes of later ones.
+            // Some servers end an upload with a tag that is empty, or lacks the quotes of later
+            // ones.
             self.objects
                 .head(&key(LOG))
                 .await

@@ -1,7 +1,8 @@
 //! Checks the objects of a copy before a replica gives up its own records for them.
 //!
-//! A bucket guards the content of an object, and changes its tag at each write. The records are read
-//! back only without that guarantee: from a directory, or after the objects were rewritten or moved.
+//! A bucket guards the content of an object, and changes its tag at each write. The records are
+//! read back only without that guarantee: from a directory, or after the objects were rewritten or
+//! moved.
 
 use crate::fault::Fault;
 use crate::list::record::TopicIdPartitionEntry;
@@ -40,8 +41,8 @@ impl TieredStorage {
     }
 }
 
-/// Compares the parts of an upload with the checksums from the first read of the segment. The tag of an
-/// object proves only that the store has what it was sent.
+/// Compares the parts of an upload with the checksums from the first read of the segment. The tag
+/// of an object proves only that the store has what it was sent.
 pub(crate) struct PartCheck<'a> {
     unfinished: &'a [Chunk],
     position: u64,

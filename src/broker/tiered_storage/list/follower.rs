@@ -1,5 +1,5 @@
-//! Keeps the state of each partition of the list that this broker needs. Nothing is read until a job
-//! asks for it, so a start does not wait for the list.
+//! Keeps the state of each partition of `__remote_log_metadata` that this broker needs. Nothing is
+//! read until a job asks for it, so a start does not wait for that topic.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -34,6 +34,7 @@ const READ_BACK_DELAYS: [Duration; 4] = [
     Duration::from_secs(1),
 ];
 
+/// A topic id and a partition index.
 pub(crate) type PartitionKey = (TopicId, i32);
 
 /// How old the state may be that a job works with.
@@ -45,6 +46,7 @@ pub(crate) enum Freshness {
     After(Instant),
 }
 
+/// This broker's view of `__remote_log_metadata`.
 pub(crate) struct SegmentList {
     transport: Transport,
     metadata: watch::Receiver<PublishedImage>,
@@ -52,10 +54,11 @@ pub(crate) struct SegmentList {
     followed: Mutex<BTreeMap<PartitionKey, Arc<Followed>>>,
 }
 
-/// One partition of the list.
+/// One partition of `__remote_log_metadata`.
 #[derive(Default)]
 pub(crate) struct Followed {
-    /// `None` until the list has been read to its end once: a part of it would show false holes.
+    /// `None` until the partition has been read to its end once, because a part of it would show
+    /// holes that do not exist.
     state: Mutex<Option<ListState>>,
     reading: tokio::sync::Mutex<Reading>,
 }
@@ -75,7 +78,7 @@ struct LastRead {
 }
 
 impl Followed {
-    /// Looks at the state, which is empty while the list is read anew.
+    /// Looks at the state. Fails while the partition is read again from its beginning.
     pub(crate) fn with_state<T>(&self, look: impl FnOnce(&ListState) -> T) -> Result<T, Fault> {
         let state = self.state.lock();
         let loading = || Fault::List("it is being read".to_owned());
@@ -135,7 +138,8 @@ impl SegmentList {
         Some((topic, list_partition_of(key, count)))
     }
 
-    /// The partition of the list with the segments of `key`. It is empty if the topic does not exist.
+    /// Reads the partition of `__remote_log_metadata` that has the segments of `key`. The state is
+    /// empty if that topic does not exist.
     pub(crate) async fn read_for(
         &self,
         key: PartitionKey,
@@ -150,7 +154,8 @@ impl SegmentList {
         }
     }
 
-    /// Reads one partition of the list up to its high watermark, unless its state is fresh enough.
+    /// Reads one partition of `__remote_log_metadata` up to its high watermark, unless its state is
+    /// fresh enough.
     pub(crate) async fn read(
         &self,
         list_partition: PartitionKey,
@@ -294,7 +299,8 @@ impl SegmentList {
         Err(target.fault("a written record cannot be read back"))
     }
 
-    /// Appends records to one partition of the list, and returns one of their offsets.
+    /// Appends records to one partition of `__remote_log_metadata`, and returns one of their
+    /// offsets.
     pub(crate) async fn write(
         &self,
         list_partition: PartitionKey,

@@ -1,4 +1,5 @@
-//! The list of remote segments: Kafka's topic `__remote_log_metadata`, with Kafka's records.
+//! The segment list: Kafka's topic `__remote_log_metadata`, which has a record for each change of a
+//! remote segment.
 //!
 //! - `record`: the records, and the partition of the topic that gets them.
 //! - `state`: what the records of one such partition add up to.

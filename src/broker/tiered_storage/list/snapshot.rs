@@ -1,5 +1,6 @@
-//! The state of one partition of the list in a local file. The list keeps the records of all segments
-//! that ever existed, and the file only those that still do. It may be deleted at any time.
+//! The state of one partition of `__remote_log_metadata` in a local file. The topic keeps the
+//! records of all segments that ever existed, and the file has only those that still do. It may be
+//! deleted at any time.
 
 use super::record::{self, RemoteLogSegmentMetadataRecord, TopicIdPartitionEntry};
 use super::state::{ListState, PartitionSegments};

@@ -1,5 +1,6 @@
-//! What the records of one partition of the list add up to. As in Kafka, a record that does not fit
-//! the state of its segment is ignored, so all readers agree whatever was written.
+//! The state of the remote segments that one partition of `__remote_log_metadata` describes. As in
+//! Kafka, a record that does not fit the state of its segment is ignored, so all readers agree
+//! whatever was written.
 //!
 //! ```text
 //! copying ──> finished ──> deleting ──> forgotten
@@ -32,7 +33,8 @@ pub struct RemoteSegment {
     /// The leader epochs of its records, each with its first offset in the segment.
     pub epochs: Vec<(i32, i64)>,
     pub has_aborted: bool,
-    /// The broker that has copied it, and when that has begun; once it is being deleted, when that has.
+    /// The broker that has copied it, and when that has begun; once it is being deleted, when that
+    /// has.
     pub broker: NodeId,
     pub started_ms: i64,
     /// `None` if a plug-in of Apache Kafka has copied it.
@@ -131,9 +133,9 @@ pub struct PartitionSegments {
     pub tiered_at: Option<i64>,
     /// Whether the topic is deleted, and the objects have yet to follow.
     pub is_marked: bool,
-    /// The offset in the list of the last change of `finished`.
+    /// The offset in `__remote_log_metadata` of the last change of `finished`.
     pub changed_at: i64,
-    /// The offset in the list at which a broker has last declared a copy finished.
+    /// The offset in `__remote_log_metadata` at which a broker last declared a copy finished.
     pub used_at: i64,
 }
 
@@ -151,8 +153,9 @@ impl PartitionSegments {
         let since = condition
             .strip_prefix(record::IF_UNUSED_SINCE)
             .and_then(|it| it.first_chunk());
-        // A deletion may arrive long after it was decided. If a copy was declared finished meanwhile,
-        // replicas may have deleted their local segments, so a conditional deletion leaves it alone.
+        // A deletion may arrive long after it was decided. If a copy was declared finished
+        // meanwhile, replicas may have deleted their local segments, so a conditional deletion
+        // leaves it alone.
         let spares_finished = condition == record::IF_UNFINISHED
             || since.is_some_and(|it| self.used_at > i64::from_be_bytes(*it));
         match update.remote_log_segment_state {
@@ -182,13 +185,13 @@ impl PartitionSegments {
 pub struct ListState {
     pub partitions: BTreeMap<(TopicId, i32), PartitionSegments>,
     pub next_offset: i64,
-    /// The leader epoch of the last batch, which shows whether the list was truncated since.
+    /// The leader epoch of the last batch, which shows whether the partition was truncated since.
     pub last_epoch: Option<i32>,
 }
 
 impl ListState {
     /// Applies the whole batches in `bytes` from `next_offset` on. Returns the number of records
-    /// that are not records of the list, or the offset of a damaged batch.
+    /// that cannot be decoded, or fails with the offset of a damaged batch.
     pub fn apply_batches(&mut self, bytes: &[u8]) -> Result<usize, i64> {
         self.apply_and_inspect(bytes, &mut |_| {})
     }

@@ -1,4 +1,4 @@
-//! The records of the list in any order, and bytes that are none.
+//! The records of `__remote_log_metadata` in any order, and bytes that are no such records.
 
 use super::record::{
     COPY_FINISHED, COPY_STARTED, DELETE_FINISHED, DELETE_STARTED, IF_UNFINISHED, IF_UNUSED_SINCE,

@@ -1,5 +1,5 @@
-//! Reads and appends at the leader of a partition of the list. A leader on this broker is called
-//! directly, since a broker cannot always reach its own advertised address.
+//! Reads and appends at the leader of a partition of `__remote_log_metadata`. A leader on this
+//! broker is called directly, since a broker cannot always reach its own advertised address.
 
 use std::collections::BTreeMap;
 use std::fmt::Display;
@@ -29,7 +29,7 @@ const APPEND_TIMEOUT_MS: u16 = 10_000;
 pub(crate) const REQUEST_TIMEOUT: Duration = Duration::from_secs(15);
 const READ_BYTES: i32 = 1 << 20;
 
-/// A partition of the list, and its leader in the metadata of this node.
+/// A partition of `__remote_log_metadata`, and its leader in the metadata of this node.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Target {
     pub(super) topic: TopicId,
@@ -43,7 +43,7 @@ pub(super) enum Read {
         bytes: Bytes,
         high_watermark: i64,
     },
-    /// The list lacks records that were read from it before.
+    /// The partition no longer has records that were read from it before.
     Truncated,
 }
 
@@ -51,7 +51,8 @@ pub(crate) struct Transport {
     node: NodeId,
     replicas: Arc<ReplicaManager>,
     leaders: Arc<LeaderConnections>,
-    /// For each partition, the last leader on another broker whose high watermark was found current.
+    /// For each partition, the last leader on another broker whose high watermark was found
+    /// current.
     current_leaders: Mutex<BTreeMap<i32, (TopicId, LeaderEpoch)>>,
 }
 
@@ -180,8 +181,8 @@ impl Transport {
         })
     }
 
-    /// Appends a batch once, and returns one of its offsets when it is committed. After a fault it may
-    /// be committed nevertheless.
+    /// Appends a batch once, and returns one of its offsets when it is committed. After a fault it
+    /// may be committed nevertheless.
     pub(super) async fn append(&self, target: &Target, batch: Bytes) -> Result<i64, Fault> {
         if target.leader != self.node {
             let to = PartitionName {

@@ -1,9 +1,9 @@
 //! Decides when a broker checks the owner record, and when it renews the fencing token.
 //!
-//! It renews the token after its start, after it has written to `__remote_log_metadata`, and now and
-//! then while its tiered partitions grow. So a copy of an active cluster is soon behind. An idle
-//! cluster only checks the record: once a day, after one of its brokers has started, and while it
-//! must not delete.
+//! It renews the token after its start, after it has written to `__remote_log_metadata`, and now
+//! and then while its tiered partitions grow. So a copy of an active cluster is soon behind. An
+//! idle cluster only checks the record: once a day, after one of its brokers has started, and while
+//! it must not delete.
 
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
@@ -16,8 +16,8 @@ use crate::storage::TieredStorage;
 use barnabas_base::TopicId;
 use barnabas_os::clock;
 
-/// Each token stays in `__remote_log_metadata` for ever, so new records in tiered partitions cause a
-/// renewal only after this many rounds.
+/// Each token stays in `__remote_log_metadata` for ever, so new records in tiered partitions cause
+/// a renewal only after this many rounds.
 const ROUNDS_BETWEEN_RENEWALS: u64 = 10;
 /// The first check may come before the broker that has started records its fingerprint.
 const CHECKS_AFTER_START: u8 = 2;

@@ -1,5 +1,6 @@
-//! The keys for a bucket. The first of these sources applies: the options, the file of an option, the
-//! variables, the file of a variable, a web identity, and the metadata service if an option allows it.
+//! The keys for a bucket. The first of these sources applies: the options, the file of an option,
+//! the variables, the file of a variable, a web identity, and the metadata service if an option
+//! allows it.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};

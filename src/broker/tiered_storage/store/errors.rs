@@ -1,5 +1,8 @@
 //! Reduces an error of the crate `object_store` to its cause. The whole text has the body of the
 //! response, in which a server may repeat keys and tokens.
+//!
+//! That crate exposes the HTTP status and the S3 error code only in the text of an error, so they
+//! are parsed from there.
 
 use std::error::Error;
 

@@ -68,7 +68,8 @@ pub trait Store: Send + Sync {
     /// folders below the mount point.
     fn replace<'a>(&'a self, key: &'a str, former: Bytes, content: Bytes) -> StoreResult<'a, ()>;
 
-    /// Whether the server itself checks the condition of `replace`. It tries that on an object with this content.
+    /// Whether the server itself checks the condition of `replace`. It tries that on an object with
+    /// this content.
     fn has_conditional_replace<'a>(
         &'a self,
         _key: &'a str,

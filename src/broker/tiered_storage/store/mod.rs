@@ -57,7 +57,8 @@ pub fn open(location: &StoreLocation, config: &BrokerConfig) -> Result<Arc<dyn S
     }
 }
 
-/// The same for a tool, which must not take a directory that it has just created for an empty store.
+/// The same for a tool, which must not take a directory that it has just created for an empty
+/// store.
 pub fn open_existing(
     location: &StoreLocation,
     config: &BrokerConfig,
@@ -105,7 +106,8 @@ fn real_path(path: &Path) -> Option<PathBuf> {
     Some(parent.join(absolute.file_name()?))
 }
 
-/// Only the last part of the path is created: a missing parent is likely a disk that is not mounted.
+/// Only the last part of the path is created: a missing parent is likely a disk that is not
+/// mounted.
 fn open_directory(path: &Path, config: &BrokerConfig) -> Result<Adapter, String> {
     check_outside_logs(path, config)?;
     if !Disk.exists(path) {

@@ -87,8 +87,8 @@ pub(super) fn open(
     Ok([build(builder)?, build(single_deletes)?])
 }
 
-/// Clears the options for a private authority and for encryption if no client can be built with them.
-/// Returns a message for each. Blocks on disk I/O.
+/// Clears the options for a private authority and for encryption if no client can be built with
+/// them. Returns a message for each. Blocks on disk I/O.
 pub fn reset_unusable_options(config: &mut BrokerConfig) -> Vec<String> {
     let mut mistakes = Vec::new();
     let ca_file = &mut config.remote_log_storage_s3_ca_file;

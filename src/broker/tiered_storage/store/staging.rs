@@ -1,7 +1,8 @@
 //! The files into which a store in a directory writes an object before it renames them.
 //!
-//! Their names are the key, `#` and a number, which the crate `object_store` leaves out of each list.
-//! A process that is killed during a write leaves one behind. All functions block on disk I/O.
+//! Their names are the key, `#` and a number, which the crate `object_store` leaves out of each
+//! list. A process that is killed during a write leaves one behind. All functions block on disk
+//! I/O.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -25,11 +26,12 @@ pub(super) fn remove_leftovers(directory: &Path, keys: &[String]) {
     }
 }
 
-/// Replaces a file atomically and durably if it has the content `former`, and returns whether it did.
-/// Unlike a write of the crate, it creates no folder, so it fails on a disk that is no longer mounted.
+/// Replaces a file atomically and durably if it has the content `former`, and returns whether it
+/// did. Unlike a write of the crate, it creates no folder, so it fails on a disk that is no longer
+/// mounted.
 ///
-/// A lock would let a frozen writer stop all others. Instead, each writer removes the staged files of
-/// the others before it compares, so a writer that was overtaken has nothing left to rename.
+/// A lock would let a frozen writer stop all others. Instead, each writer removes the staged files
+/// of the others before it compares, so a writer that was overtaken has nothing left to rename.
 pub(super) fn replace(path: &Path, former: &[u8], content: &[u8]) -> io::Result<bool> {
     let staged = stage(path, former, content)?;
     staged.map_or(Ok(false), |staged| commit(&staged, path))
