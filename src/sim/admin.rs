@@ -178,7 +178,7 @@ pub(super) async fn delete_records_before(
     request_deletion(client, leader, offset).await.map(drop)
 }
 
-/// The same with the error code.
+/// Sends DeleteRecords to a leader, and returns the error code of the partition.
 pub(super) async fn request_deletion(client: &mut Client, leader: i32, offset: i64) -> Option<i16> {
     info!(offset, "deleting records");
     let partition = DeleteRecordsPartition::default().with_offset(offset);

@@ -84,7 +84,8 @@ impl Availability {
                 "healthy broker fenced: no fault has silenced broker {id} for a session timeout"
             );
             if node.host.does_metadata_hang.get() {
-                // Such a broker asks to be fenced.
+                // A broker whose metadata disk hangs asks to be fenced, without waiting for its
+                // session to end.
                 continue;
             }
             let duration = |ms: i32| Duration::from_millis(ms.try_into().unwrap());

@@ -71,7 +71,7 @@ const SHORT_TIMEOUTS: &str = "
 pub(super) enum Timeouts {
     /// Kafka's defaults.
     Default,
-    /// So short that faults of a few seconds outlast them.
+    /// Timeouts so short that faults of a few seconds outlast them.
     Short,
 }
 

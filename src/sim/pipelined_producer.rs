@@ -32,7 +32,8 @@ pub(super) enum Library {
     /// After an error or a change of leader, it sends nothing until it has all responses. It takes
     /// the success of a batch for that of all earlier ones, and renumbers them after a gap.
     Librdkafka,
-    /// It sends new batches to a new leader at once, and repeats failed ones one at a time.
+    /// Java's producer sends new batches to a new leader at once, and repeats failed ones one at a
+    /// time.
     Java,
 }
 

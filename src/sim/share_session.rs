@@ -45,7 +45,8 @@ const FINAL_EPOCH: i32 = -1;
 /// The acknowledgements of one request, in the order of their offsets.
 type Acks = BTreeMap<Queue, Vec<(i64, AckType)>>;
 
-/// Its methods return `None` once the session is lost. Dropping it closes its connection.
+/// A share session with one broker. Its methods return `None` once the session is lost, and
+/// dropping it closes its connection.
 pub(super) struct Session {
     client: Client,
     broker: i32,

@@ -96,7 +96,8 @@ pub(super) enum Losses {
     Possible,
 }
 
-/// Its steps are repeated until they succeed, or return `None` after one of [`FATAL_ERRORS`].
+/// A transactional producer. Each of its steps is repeated until it succeeds, or returns `None`
+/// after one of [`FATAL_ERRORS`].
 pub(super) struct Producer {
     transactional_id: &'static str,
     versions: Versions,

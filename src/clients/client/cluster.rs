@@ -138,7 +138,7 @@ impl Cluster {
         Self::connect_to(EndpointType::Broker, options).await
     }
 
-    /// The same where the bootstrap servers may be controllers.
+    /// Like [`Self::connect`], but the bootstrap servers may also be controllers.
     pub async fn connect_to(
         endpoint_type: EndpointType,
         options: ClusterOptions,

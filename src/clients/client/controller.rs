@@ -191,7 +191,8 @@ impl ControllerChannel {
         let mut connection = self.take_connection(location, timeout).await?;
         let version = connection.version_for(call)?;
         if let Err(error) = connection.exchange(call, version).await {
-            // The other connections may have ended too, and must not use up attempts.
+            // The idle connections may have ended for the same reason. Close them, so that each of
+            // them does not use up another attempt.
             self.idle.lock().clear();
             *attempts = attempts.saturating_sub(1);
             return Err(error);

@@ -143,7 +143,8 @@ impl Rate {
 
     fn update(&mut self, now: Instant, limit: Limit) {
         self.move_window(now);
-        // What a higher limit has allowed must not become a long delay under a lower one.
+        // Traffic that a higher limit has allowed must not cause a long delay once the limit is
+        // lowered.
         if limit.per_second < self.limit.per_second {
             let factor = limit.per_second / self.limit.per_second;
             self.debt *= factor;

@@ -33,7 +33,7 @@ pub(crate) enum Validator {
     NonEmptyList,
     /// A list without empty items.
     Names,
-    /// The same with at least one item.
+    /// A list with at least one item, and without empty items.
     NonEmptyNames,
     /// A list of `partition:broker` pairs, or `*`.
     ThrottledReplicas,

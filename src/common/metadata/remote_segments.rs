@@ -24,8 +24,8 @@ pub const PARTITION_FINISHED: i8 = 2;
 
 /// The custom metadata of a deletion that applies only to a copy that has not finished.
 pub const IF_UNFINISHED: &[u8] = b"barnabas: if unfinished";
-/// The same for a deletion that applies only if no copy of the partition was declared finished after
-/// the offset that follows.
+/// The custom metadata of a deletion that applies only if no copy of the partition was declared
+/// finished after a certain offset. That offset follows these bytes.
 pub const IF_UNUSED_SINCE: &[u8] = b"barnabas: if unused since ";
 const ORIGIN_PREFIX: &[u8] = b"barnabas";
 

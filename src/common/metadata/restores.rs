@@ -91,7 +91,8 @@ impl MetadataImage {
         })
     }
 
-    /// The restore, if a broker has replicas that have had no leader since then.
+    /// Returns the restore that has founded the cluster, if this broker has replicas of partitions
+    /// that have had no leader since then.
     pub fn restore_awaiting(&self, node: NodeId) -> Option<Restore> {
         self.restore().filter(|restore| {
             self.partitions_on_broker(node)

@@ -69,7 +69,7 @@ impl BatchStream {
 /// Why a batch has to wait.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Behind {
-    /// It gets this error, unless its predecessor is in the log.
+    /// The batch gets this error, unless the batch before it is in the log.
     Refusal(ErrorCode),
     /// Java's producer splits a batch that is too large, and the parts keep their sequences. Other
     /// producers give it up, and need the error of a log that knows them in order to renumber.
@@ -133,7 +133,9 @@ impl RefusedBatches {
             if self.overflow.is_none() || batch.base_sequence == 0 {
                 return Ok(());
             }
-            // Its stream may be a forgotten one. The producer's retry begins with its oldest batch.
+            // A refusal could not be stored recently, and it may have concerned an earlier batch of
+            // this stream. So refuse this batch too: the producer's retry begins with its oldest
+            // batch.
             if self.by_stream.len() < REFUSALS_MAX {
                 self.record(stream, batch, TRY_AGAIN, now);
             }
@@ -224,7 +226,8 @@ fn reason_to_wait(batch: &BatchHeader, result: ErrorCode) -> Option<Behind> {
         | ErrorCode::NotLeaderOrFollower
         | ErrorCode::NotEnoughReplicas
         | ErrorCode::KafkaStorageError => Some(Behind::Refusal(result)),
-        // These would be untrue for another batch, or final for some clients.
+        // These errors are not repeated for later batches: they would be untrue for another batch,
+        // or some clients would not retry after them.
         ErrorCode::CorruptMessage
         | ErrorCode::RequestTimedOut
         | ErrorCode::NetworkException

@@ -124,7 +124,8 @@ impl<'a> Comparison<'a> {
         Ok(self.failures == before)
     }
 
-    /// The same without a report, and without an effect on the verdict.
+    /// Returns whether a comparison passes, without reporting its failures and without an effect on
+    /// the verdict.
     pub(crate) fn would_pass(
         &mut self,
         compare: impl FnOnce(&mut Self) -> Compared,

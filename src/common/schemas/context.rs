@@ -18,6 +18,7 @@ pub enum Age {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Purpose {
     Reading,
-    /// Its encoding must give the same record: a union names its branch, and unknown fields are an error.
+    /// Encoding the JSON must give the same record again: a union names its branch, and unknown
+    /// fields are an error.
     Editing,
 }

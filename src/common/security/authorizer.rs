@@ -45,9 +45,10 @@ pub struct Authorizer {
 pub enum EarlyVoters {
     #[default]
     Nobody,
-    /// Those that share an identity with this node.
+    /// The principals that share an identity with this node.
     Principals(Vec<Principal>),
-    /// Those that the ACLs allow which the metadata log had at the start, up to this offset.
+    /// The principals that are allowed by the ACLs which the local metadata log contained at the
+    /// start. The log then ended at `end_offset`.
     AllowedBy { acls: AclIndex, end_offset: i64 },
 }
 

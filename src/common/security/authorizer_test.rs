@@ -77,7 +77,7 @@ fn any_acl_of_a_resource_ends_the_permission_for_everyone() {
     assert!(!rules.ann_may(Read, Topic("ab")) && !rules.ann_may(Read, Group("b")));
 }
 
-/// B192
+/// As in Kafka, a matching DENY wins over any ALLOW, whichever of their prefixes is longer.
 #[test]
 fn every_prefix_of_a_name_counts_and_a_deny_wins() {
     let rules = rules(&[

@@ -61,7 +61,8 @@ pub fn mutate(rng: &mut TestRng, bytes: &[u8], words: &[impl AsRef<[u8]>]) -> Ve
     bytes
 }
 
-/// The same for text. Bytes that are no longer UTF-8 become replacement characters.
+/// Mutates a text like a string of bytes. Bytes that are no longer UTF-8 become replacement
+/// characters.
 pub fn mutate_text(rng: &mut TestRng, text: &str, words: &[&str]) -> String {
     String::from_utf8_lossy(&mutate(rng, text.as_bytes(), words)).into_owned()
 }

@@ -16,7 +16,7 @@ use barnabas_security::acl::{Acl, AclFilter, Network, PatternType};
 /// The most ACLs in the response to one DeleteAcls, which lists an ACL for each filter that selects
 /// it. Without a limit, a small request with many equal filters could take all memory.
 const LISTED_MAX: usize = 10 * MAX_RECORDS;
-/// The same for the bytes of their names, principals and hosts.
+/// The most bytes in the names, principals and hosts of the ACLs in one such response.
 const LISTED_BYTES_MAX: usize = 64 << 20;
 
 impl ControllerState {

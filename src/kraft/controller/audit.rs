@@ -41,7 +41,7 @@ impl AuditEntry {
 pub(super) enum PartitionChanges {
     Elections,
     Reassignments,
-    /// They follow from another change, such as the removal of a broker.
+    /// The partitions change as a result of another change, such as the removal of a broker.
     Consequences,
 }
 

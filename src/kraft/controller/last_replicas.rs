@@ -69,7 +69,8 @@ impl LastReplicas {
         if change.leader == NO_LEADER || may_be_down {
             self.0.insert(key, self.ranked(key.0, key.1, partition));
         }
-        // Such a replica starts an empty log while the partition still seems to have a leader.
+        // A replica whose directory is marked as EMPTY starts an empty log while the partition
+        // still seems to have a leader, so it no longer counts among the last replicas.
         if let Some(replicas) = self.0.get_mut(&key).filter(|_| partition.has_leader()) {
             replicas.retain(|id| partition.directory(*id) != Some(EMPTY));
         }

@@ -94,7 +94,8 @@ impl ControllerState {
                     waiting.push((key, since));
                     delay = delay.min(time);
                 }
-                // Its reason for a comparison has gone, and no other event would elect a leader.
+                // The partition has waited for a comparison that it no longer needs. No other event
+                // would elect a leader, so try an ordinary election now.
                 None if has_waited => {
                     let change = self.build_partition_change(topic, key.1, partition, |it| {
                         it.election = election

@@ -69,7 +69,8 @@ impl ControllerState {
         self.updates_by_partition(&|_, it| is_affected(it).then_some(transition))
     }
 
-    /// The same for a change that does not mean the same for all partitions.
+    /// Builds the records for a change of a broker whose transition differs from partition to
+    /// partition. `transition_of` returns `None` for a partition that is not affected.
     pub(super) fn updates_by_partition(
         &self,
         transition_of: &dyn Fn(&Topic, &Partition) -> Option<BrokerTransition>,

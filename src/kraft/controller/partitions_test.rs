@@ -45,7 +45,8 @@ fn a_leader_shrinks_and_grows_its_isr() {
     cluster.check_reload();
 }
 
-/// The report B208 (KAFKA-14154).
+/// A leader that has newer epochs than the controller shows that the controller is outdated
+/// (KAFKA-14154).
 #[test]
 fn a_leader_with_newer_epochs_is_sent_to_another_controller() {
     let (mut cluster, [one, _]) = cluster_with_brokers([1, 2]);

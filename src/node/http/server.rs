@@ -87,7 +87,7 @@ impl Settings {
 #[derive(Clone)]
 pub struct Peer {
     pub address: SocketAddr,
-    /// That of its certificate, if it has one.
+    /// The principal from the client's certificate, if it has one.
     pub principal: Principal,
 }
 

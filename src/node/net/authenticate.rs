@@ -304,7 +304,8 @@ impl<'a> Login<'a> {
         Err(self.refuse(&rejection, response.unwrap_or_default()).await)
     }
 
-    /// These frames are outside the budget of requests, which strangers must not be able to use up.
+    /// Reads a frame of the login. It does not count against the memory budget of requests, which
+    /// clients that have not logged in must not be able to use up.
     async fn read_frame(&mut self) -> Result<Bytes, LoginFailure> {
         let limit = self.authentication.sasl.frame_limit;
         match self.socket.read_frame(limit).await? {

@@ -121,7 +121,7 @@ pub(super) struct ListenerContext {
     pub(super) tasks: Tasks,
     /// The settings of a listener with TLS.
     pub(super) tls: Option<Arc<ListenerTls>>,
-    /// Those of a listener with SASL.
+    /// The settings of a listener with SASL.
     pub(super) authentication: Option<Authentication>,
     /// Limits the log lines about clients that are not authenticated.
     pub(super) log_limit: LogLimit,

@@ -268,7 +268,7 @@ struct Reserved {
     bytes: usize,
     /// The purpose whose level this reservation alone may exceed.
     exceeds: Option<Purpose>,
-    /// Its place in all queues, from its first wait on.
+    /// The number that orders this reservation in every queue. It is assigned at the first wait.
     number: Option<u64>,
     waits_since: Option<Instant>,
 }
@@ -381,7 +381,8 @@ impl Reserved {
             Purpose::WriteToSlowDisk => return false,
             Purpose::SmallRequest => return has_few_responses,
             _ if bytes <= capacity / 16 => has_leeway,
-            // Its level is so low that a steady crowd of waiting fetches could keep it out for ever.
+            // Listings are admitted only while so little memory is in use that a steady crowd of
+            // waiting fetches could keep them out for ever.
             Purpose::Listing => has_leeway && has_waited(),
             Purpose::Frame | Purpose::Execution | Purpose::FrameBesideSlowDisk => {
                 has_few_responses && has_waited()

@@ -10,7 +10,7 @@ const DEFAULT_REQUEST_BYTES_MAX: usize = DEFAULT_BYTES_MAX / 2;
 /// The room in a request for all that is not its largest batch.
 const BATCH_OVERHEAD_BYTES: usize = 1 << 20;
 const LOGINS_BYTES: usize = 8 << 20;
-/// So many of the largest messages of logins fit.
+/// The memory for logins has room for this many messages of the largest permitted size.
 const LOGIN_MESSAGES: usize = 16;
 
 /// The limits in bytes, for each role of a node.

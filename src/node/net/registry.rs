@@ -369,7 +369,8 @@ impl OpenConnection {
 
     fn deny_exit(&self) {
         if self.watches_exit.load(Ordering::SeqCst) {
-            // Such a connection is idle, so only a broken one does not take the bytes.
+            // A connection that watches for the exit of this process is idle, so this write can
+            // fail only if the connection is broken.
             let _ = self.stream.send_now(&SIGN_OF_LIFE);
         }
     }

@@ -14,7 +14,8 @@ use barnabas_os::tasks::Tasks;
 
 const LOGGER: &str = "barnabas::server::authentication";
 
-/// Both maps have the names of listeners as keys.
+/// The SASL settings with which this node accepts logins, and those with which it logs in at other
+/// nodes. Both are kept by the name of the listener.
 #[derive(Clone, Default)]
 pub(super) struct NodeSasl {
     listeners: BTreeMap<String, Arc<ListenerSasl>>,
@@ -51,7 +52,8 @@ impl NodeSasl {
                 Ok(login) => sasl.add_inter_broker_login(config, name, login, is_only_voter),
                 Err(error) if config.roles.broker => return Err(fault(name)(error)),
                 Err(cause) if has_console => warn_of_console(name, &cause),
-                // Otherwise, a controller connects to brokers only to detect their exit sooner.
+                // A controller without a console connects to brokers only to detect their exit
+                // sooner, so it can run without this login.
                 Err(_) => {}
             }
         }

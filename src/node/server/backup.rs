@@ -113,7 +113,8 @@ pub(super) async fn check_new_cluster(
     }
 }
 
-/// Without its records, a replica would be elected and begin an empty log. So each failure ends the start.
+/// Loads the records of restored replicas from the backup. Any failure ends the start of the node,
+/// because a replica without its records would be elected and begin an empty log.
 pub(super) async fn load_restored_replicas(
     node: &NodeParts,
     tiered: Option<&TieredStorage>,

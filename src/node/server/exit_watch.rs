@@ -57,7 +57,8 @@ const NOTICE_DELAY: Duration = Duration::from_secs(5);
 /// one by one, and may wait for a processor in between.
 const REFUSAL_ATTEMPTS: usize = 4;
 const REFUSAL_TIMEOUT: Duration = Duration::from_secs(2);
-/// It begins a TLS handshake, so that any listener waits for more, and counts no failed login.
+/// The byte that a probe sends. It is the first byte of a TLS handshake, so any listener waits for
+/// more bytes and does not count a failed login.
 const PROBE_BYTE: u8 = 0x16;
 /// How long the fencing waits for the other brokers to respond.
 const CHECK_TIMEOUT: Duration = Duration::from_millis(500);

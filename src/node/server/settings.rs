@@ -110,7 +110,8 @@ pub(super) fn connector(
     .with_login(sasl.login(listener))
 }
 
-/// The same without a login, for a listener whose protocol this node's options need not name.
+/// Creates a connector that does not log in, for a listener whose security protocol need not be in
+/// this node's options.
 pub(super) fn connector_with(
     options: &Arc<Options>,
     tls: &TlsListeners,

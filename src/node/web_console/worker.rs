@@ -19,7 +19,7 @@ const LOGGER: &str = "barnabas::console";
 
 const RUNNING_MAX: usize = 16;
 const WAITING_MAX: usize = 64;
-/// It covers the repetitions of a call while a broker fails.
+/// The time limit of a call. It leaves time to repeat requests while a broker fails.
 const CALL_TIMEOUT: Duration = Duration::from_secs(30);
 const SWEEP_INTERVAL: Duration = Duration::from_secs(2);
 

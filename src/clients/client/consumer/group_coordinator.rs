@@ -36,7 +36,7 @@ impl GroupCoordinator {
             .await
     }
 
-    /// The same for a request that the coordinator holds for up to `wait`.
+    /// Like [`Self::call`], for a request whose response the coordinator delays by up to `wait`.
     pub(crate) async fn call_and_wait<R: Callable>(
         &mut self,
         cluster: &mut Cluster,

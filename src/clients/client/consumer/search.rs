@@ -40,7 +40,7 @@ impl Fetched {
 pub enum Step {
     Continue,
     Stop,
-    /// It stops, and the next search begins with the same record.
+    /// The search stops, and the next one begins with the same record.
     Repeat,
 }
 

@@ -137,7 +137,7 @@ impl Subscriber {
         group
             .commit_with_retries(&mut self.cluster, &self.consumer)
             .await;
-        // Otherwise the session of the member ends by itself.
+        // An error is ignored, since the coordinator removes the member when its session expires.
         let _ = group.member.leave(&mut self.cluster).await;
     }
 }

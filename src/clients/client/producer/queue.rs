@@ -181,7 +181,9 @@ impl Queue {
             }
             match (self.identity, batch.encoded) {
                 (None, _) | (_, None) => continue,
-                // Its sequence may be taken. Under a new id, a batch that was stored would be doubled.
+                // The broker may have stored this batch, so its sequence cannot be used again.
+                // Sending such a batch under a new producer id could duplicate its records, so all
+                // of them are given up.
                 _ if batch.may_be_stored => {
                     let (doubtful, others) =
                         self.batches.drain(..).partition(|it| it.may_be_stored);

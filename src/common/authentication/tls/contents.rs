@@ -30,9 +30,10 @@ pub(super) struct TrustedCertificate {
 /// What happens to the private keys of a store.
 #[derive(Clone, Copy)]
 pub(super) enum KeyAccess<'a> {
-    /// They are decrypted with this password.
+    /// The keys are decrypted with this password.
     Decrypt(Option<&'a str>),
-    /// They are not read, and their certificates count as trusted ones, as in a trust store of Java.
+    /// The keys are not read, and their certificates count as trusted ones, as in a trust store of
+    /// Java.
     Skip,
 }
 

@@ -48,7 +48,7 @@ struct Loaded {
     is_from_file: bool,
     /// Whether every handshake fails, since options require certificates and cannot be used.
     is_closed: bool,
-    /// Those options, if a change of their files can make them usable.
+    /// The options that could not be used, if a change of their files can make them usable.
     unapplied: Option<TlsOptions>,
 }
 

@@ -241,7 +241,7 @@ fn authorities(trusted: &[CertificateDer<'_>], host: Option<&str>) -> Vec<TrustA
     anchors.map(|anchor| anchor.to_owned()).collect()
 }
 
-/// The same among the intermediates of a peer.
+/// Selects the possible signers among the intermediate certificates that a peer has sent.
 fn candidates<'a>(
     intermediates: &'a [CertificateDer<'a>],
     host: Option<&str>,

@@ -67,7 +67,8 @@ pub(super) fn check_signer(signer: &Certificate<'_>, host: Option<&str>) -> Resu
     }
 }
 
-/// The same for a signer that is not in the trust store, which must say that it is an authority.
+/// Checks that a certificate from outside the trust store may sign others. It must state that it is
+/// an authority.
 pub(super) fn check_intermediate(
     signer: &Certificate<'_>,
     host: Option<&str>,

@@ -73,7 +73,8 @@ fn find(key: i16, version: i16) -> Option<&'static Layout> {
     all.get(usize::try_from(version.checked_sub(all.first()?.version)?).ok()?)
 }
 
-/// Its scope is the memory that long names add to each element.
+/// Adds up the memory that a request needs. As its [`Scope`], this visitor keeps the memory that
+/// long names add to each element after them.
 struct Costs {
     estimate: Estimate,
     bytes_max: usize,

@@ -83,7 +83,8 @@ pub fn validate_records(
     validate_limited_records(batch, limit, u64::MAX, visit)
 }
 
-/// The same with a limit for each record of a compressed batch. A larger record is not decompressed.
+/// Validates the records of a batch, and also limits the size of each record in a compressed batch.
+/// A larger record is not decompressed.
 pub fn validate_limited_records(
     batch: &Batch<'_>,
     limit: u64,

@@ -11,11 +11,11 @@ use crate::limits::{Budget, Invalid, deeper};
 pub(crate) enum Style {
     /// A referenced schema is printed as its name.
     Canonical,
-    /// The same with properties and aliases in order.
+    /// Like `Canonical`, with sorted properties and aliases.
     Normalized,
     /// Referenced schemas are written out.
     Resolved,
-    /// The same with properties in order.
+    /// Like `Resolved`, with sorted properties.
     Essence,
 }
 

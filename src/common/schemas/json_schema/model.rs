@@ -12,7 +12,7 @@ pub(crate) struct JsonSchema {
     pub(crate) source: Json,
     /// The referenced schemas by their names.
     pub(super) imports: Vec<(String, Json)>,
-    /// The first one is the root.
+    /// The schema and all schemas nested in it. The first part is the root.
     pub(super) parts: Vec<Part>,
 }
 
@@ -29,7 +29,7 @@ pub(super) enum Kind {
     #[default]
     Anything,
     Nothing,
-    /// Its target is no reference.
+    /// A reference to another part, which is never a reference itself.
     Reference(PartId),
     Null,
     Boolean,

@@ -159,7 +159,7 @@ struct Checker<'a> {
 
 impl Checker<'_> {
     fn message(&self, descriptor: &MessageDescriptor, value: &Json) -> Fit {
-        // These have forms of their own in JSON.
+        // The well-known types of Protobuf, such as Timestamp, have forms of their own in JSON.
         if descriptor.package_name() == "google.protobuf" {
             return Ok(());
         }

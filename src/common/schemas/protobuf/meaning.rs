@@ -31,9 +31,9 @@ const UNPRINTED: [&str; 6] = [
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum KeptOptions {
     All,
-    /// Those in the text of Java's serializer.
+    /// The options that appear in the schema text of Java's serializer.
     OfSerializer,
-    /// Those that Confluent's registry stores of a descriptor.
+    /// The options that Confluent's registry keeps when it stores a descriptor.
     OfRegistry,
 }
 

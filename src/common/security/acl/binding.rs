@@ -119,7 +119,6 @@ mod tests {
         assert_eq!(text("2001:0DB8::00ab"), "2001:db8:0:0:0:0:0:ab");
     }
 
-    /// B195
     #[test]
     fn only_match_selects_the_patterns_that_apply_to_a_name() {
         let patterns = [

@@ -13,13 +13,14 @@ const NAMES_MAX: usize = 5;
 /// The partitions that are harmed, by the kind of harm.
 #[derive(Debug, Default)]
 pub(super) struct Losses {
-    /// Their other replicas are all down or out of sync.
+    /// Partitions whose other replicas are all down or out of sync.
     pub(super) leaderless: PartitionList,
-    /// Enough of their other replicas may return.
+    /// Partitions that fall below `min.insync.replicas`, although enough of their other replicas
+    /// may return.
     pub(super) below_minimum: PartitionList,
-    /// They have no other replica.
+    /// Partitions that have no other replica.
     pub(super) only_replica: PartitionList,
-    /// They need every replica for `min.insync.replicas`.
+    /// Partitions that need every one of their replicas for `min.insync.replicas`.
     pub(super) no_spare_replica: PartitionList,
 }
 

@@ -54,7 +54,7 @@ pub(super) async fn describe(ctx: &Context, Broker { id }: Broker) -> Answer {
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(super) struct NewOptions {
-    /// Without it, the options are those of all brokers.
+    /// The id of a broker, or `None` for the options that apply to all brokers.
     id: Option<i32>,
     values: BTreeMap<String, Option<String>>,
 }

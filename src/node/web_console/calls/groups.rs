@@ -54,7 +54,8 @@ pub(super) fn of_topic(ctx: &Context, sample: &Sample, topic: &str) -> impl Iter
     })
 }
 
-/// Otherwise any lag may be too low. Whether a certain group reads a hidden topic stays secret, as in Kafka.
+/// Whether the user may see every topic. If not, the lag of any group may be shown too low. As in
+/// Kafka, it stays secret whether a certain group reads a hidden topic.
 fn sees_all_topics(ctx: &Context) -> bool {
     ctx.image()
         .topics

@@ -20,7 +20,7 @@ use barnabas_record_text::schemas::Side;
 #[serde(deny_unknown_fields, rename_all = "camelCase")]
 pub(super) struct NewRecord {
     topic: String,
-    /// Without it, the key decides as in Java's producer.
+    /// If this is `None`, the key selects the partition as in Java's producer.
     partition: Option<i32>,
     key: Option<Base64>,
     value: Option<Base64>,

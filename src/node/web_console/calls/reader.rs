@@ -321,7 +321,7 @@ impl<'a> Reader<'a> {
         Ok(())
     }
 
-    /// Those of these partitions that have a leader. The others add a warning.
+    /// Returns the partitions among `indexes` that have a leader. The others cause a warning.
     pub(super) fn readable(&mut self, indexes: &[i32]) -> Vec<i32> {
         self.by_leader(indexes)
             .into_iter()

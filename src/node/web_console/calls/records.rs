@@ -22,7 +22,8 @@ use barnabas_schemas::schema::Purpose;
 const NEWEST_TIME: Duration = Duration::from_secs(3);
 const NEWEST_MAX: usize = 200;
 const RECORDS_MAX: usize = 500;
-/// It is compared with many parts of a record.
+/// The size limit of a value that a search must match exactly. It is small, because the value is
+/// compared with many parts of each record.
 const EXACT_VALUE_BYTES_MAX: usize = 4 << 10;
 
 /// The types that the user has chosen.

@@ -20,8 +20,8 @@ use barnabas_security::acl::Resource;
 #[serde(deny_unknown_fields)]
 pub(super) struct Wish {
     id: String,
-    /// Without it, the plan has all partitions of the topics that the group reads. A shift then
-    /// has only those with an offset.
+    /// If this is `None`, the plan covers all partitions of the topics that the group reads. A
+    /// shift then covers only those that have an offset.
     topic: Option<String>,
     partition: Option<i32>,
     to: To,

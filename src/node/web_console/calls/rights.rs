@@ -102,13 +102,15 @@ pub(super) async fn own(ctx: &Context, object: Object) -> Answer {
 #[serde(deny_unknown_fields)]
 pub(super) struct User {
     principal: String,
-    /// Without it, only the ACLs for all hosts count.
+    /// The address from which the user connects. If it is `None`, only the ACLs for all hosts
+    /// count.
     host: Option<String>,
 }
 
 /// Lists the patterns of the user's ACLs, and the others where they make a difference.
 pub(super) async fn of_user(ctx: &Context, user: User) -> Result<String, Failure> {
-    // The same permission shows the ACLs.
+    // The result reveals the ACLs, so it needs the permission that DescribeAcls needs: to describe
+    // the cluster.
     if !ctx.sees(Resource::Cluster) {
         return Err(ErrorCode::ClusterAuthorizationFailed.into());
     }

@@ -22,7 +22,7 @@ pub(super) struct Found<'a> {
 pub(super) enum Transaction {
     Committed,
     Aborted,
-    /// It is open or follows one that is, so consumers do not know its outcome.
+    /// The transaction is open or follows an open one, so consumers cannot see its outcome yet.
     Open,
 }
 
