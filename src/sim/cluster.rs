@@ -148,18 +148,7 @@ impl Cluster {
         info!(?layout, ?crashes, options, "chose a cluster");
         let timeouts = if is_short { SHORT_TIMEOUTS } else { "" };
         let options = format!("{OPTIONS} {timeouts} {options} {theme_options}");
-        let node = |(host, roles): (Rc<Host>, &str)| {
-            let mut options = options.clone();
-            if has_racks {
-                options += &format!(" broker.rack={}", rack_of(host.id.into()));
-            }
-            if roles.starts_with(JOINING) {
-                options += " controller.quorum.voters= controller.quorum.bootstrap.servers=";
-                options += &servers;
-            }
-            let roles = roles.trim_start_matches(JOINING);
-            Rc::new(SimNode::new(host, roles, &options))
-        };
+        let node = |(host, roles)| new_node(host, roles, &options, &servers, has_racks);
         Self {
             nodes: hosts.into_iter().map(node).collect(),
             client_hosts: [8, 9].map(|id| Host::new(id, dir)),
@@ -226,6 +215,27 @@ impl Cluster {
         let voters = &self.nodes[0].config.voters;
         voters.iter().map(|voter| voter.id).collect()
     }
+}
+
+/// Adds the options of one node to those that all have. A node that joins the quorum later finds
+/// it through `servers`.
+fn new_node(
+    host: Rc<Host>,
+    roles: &str,
+    options: &str,
+    servers: &str,
+    has_racks: bool,
+) -> Rc<SimNode> {
+    let mut options = options.to_owned();
+    if has_racks {
+        options += &format!(" broker.rack={}", rack_of(host.id.into()));
+    }
+    if roles.starts_with(JOINING) {
+        options += " controller.quorum.voters= controller.quorum.bootstrap.servers=";
+        options += servers;
+    }
+    let roles = roles.trim_start_matches(JOINING);
+    Rc::new(SimNode::new(host, roles, &options))
 }
 
 fn list_of_servers<'a>(hosts: impl Iterator<Item = &'a Host>) -> String {

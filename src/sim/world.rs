@@ -125,21 +125,23 @@ impl World {
 
     /// Waits until all brokers are unfenced, all replicas are in sync, and all nodes know that.
     pub(super) async fn settle(&self) {
-        let is_settled = || {
-            let metadata = self.metadata.borrow();
-            let image = self.image();
-            let is_current = |id| metadata.applied_offset(id) == metadata.end_offset();
-            let mut partitions = image.topics.iter().flat_map(|it| it.partitions.values());
-            metadata.end_offset() > 0
-                && self.cluster.ids().into_iter().all(is_current)
-                && self
-                    .cluster
-                    .brokers()
-                    .into_iter()
-                    .all(|id| self.is_active(id))
-                && partitions.all(|it| it.isr.len() == it.replicas.len())
-        };
-        self.until("a cluster that settles", is_settled).await;
+        self.until("a cluster that settles", || self.is_settled())
+            .await;
+    }
+
+    fn is_settled(&self) -> bool {
+        let metadata = self.metadata.borrow();
+        let image = self.image();
+        let is_current = |id| metadata.applied_offset(id) == metadata.end_offset();
+        let mut partitions = image.topics.iter().flat_map(|it| it.partitions.values());
+        metadata.end_offset() > 0
+            && self.cluster.ids().into_iter().all(is_current)
+            && self
+                .cluster
+                .brokers()
+                .into_iter()
+                .all(|id| self.is_active(id))
+            && partitions.all(|it| it.isr.len() == it.replicas.len())
     }
 
     /// From now on, only the sessions of these brokers may expire, and only so many elections follow.

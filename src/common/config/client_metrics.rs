@@ -22,20 +22,27 @@ pub fn parse_match(
     items: &[String],
     is_valid_pattern: &dyn Fn(&str) -> bool,
 ) -> Result<Vec<(String, String)>, ConfigError> {
-    let condition = |item: &String| {
-        let parts: Vec<&str> = item.split('=').map(str::trim).collect();
-        match parts.as_slice() {
-            [key, pattern]
-                if MATCH_KEYS.contains(key) && !pattern.is_empty() && is_valid_pattern(pattern) =>
-            {
-                Ok(((*key).to_owned(), (*pattern).to_owned()))
-            }
-            _ => Err(ConfigError::invalid_config(format!(
-                "Illegal client matching pattern: {item}"
-            ))),
+    items
+        .iter()
+        .map(|item| parse_condition(item, is_valid_pattern))
+        .collect()
+}
+
+fn parse_condition(
+    item: &str,
+    is_valid_pattern: &dyn Fn(&str) -> bool,
+) -> Result<(String, String), ConfigError> {
+    let parts: Vec<&str> = item.split('=').map(str::trim).collect();
+    match parts.as_slice() {
+        [key, pattern]
+            if MATCH_KEYS.contains(key) && !pattern.is_empty() && is_valid_pattern(pattern) =>
+        {
+            Ok(((*key).to_owned(), (*pattern).to_owned()))
         }
-    };
-    items.iter().map(condition).collect()
+        _ => Err(ConfigError::invalid_config(format!(
+            "Illegal client matching pattern: {item}"
+        ))),
+    }
 }
 
 /// Whether a text looks like a regular expression: brackets are closed, and every repetition has a

@@ -269,26 +269,31 @@ fn effective_value(
     config: &BrokerConfig,
     release: Release,
 ) -> Option<String> {
-    let supplied = || {
-        let is_inherited = || {
-            key.synonyms
-                .iter()
-                .any(|it| config.given.contains_key(it.name))
-        };
-        match ChangedDefault::of(key.name) {
-            Some(default) if !is_inherited() => default.in_release(release).map(str::to_owned),
-            _ => config
-                .inherited_value(key)
-                .or_else(|| key.default_text().map(str::to_owned)),
-        }
-    };
-    let text = own.get(key.name).cloned().or_else(supplied)?;
+    let text = own
+        .get(key.name)
+        .cloned()
+        .or_else(|| fallback_value(key, config, release))?;
     let text = key.parse(&text).map_or(text, |value| value.to_text());
     Some(if is_distinct_list(key, release) {
         lists::distinct_items(&text)
     } else {
         text
     })
+}
+
+/// The value of an option that a topic or group does not set: that of the broker, or the default.
+fn fallback_value(key: &ConfigKey, config: &BrokerConfig, release: Release) -> Option<String> {
+    let is_inherited = || {
+        key.synonyms
+            .iter()
+            .any(|it| config.given.contains_key(it.name))
+    };
+    match ChangedDefault::of(key.name) {
+        Some(default) if !is_inherited() => default.in_release(release).map(str::to_owned),
+        _ => config
+            .inherited_value(key)
+            .or_else(|| key.default_text().map(str::to_owned)),
+    }
 }
 
 fn is_distinct_list(key: &ConfigKey, release: Release) -> bool {
@@ -390,21 +395,29 @@ pub fn describe_group(
     config: &BrokerConfig,
     release: Release,
 ) -> Vec<ConfigEntry> {
-    let describe = |key: &'static ConfigKey| {
-        if release >= Release::V4_3 && !key.synonyms.is_empty() {
-            return inheriting_entry(key, (own, ConfigSource::Group), layers, config, release);
-        }
-        let value = effective_value(key, own, config, release);
-        let source = if own.contains_key(key.name) {
-            ConfigSource::Group
-        } else {
-            ConfigSource::Default
-        };
-        let text = value.as_deref().unwrap_or_default();
-        let synonyms = vec![synonym(key.name, text, source, key.is_sensitive())];
-        entry(key, key.name, value, false, synonyms)
-    };
+    let describe = |key| group_entry(key, own, layers, config, release);
     sorted_like_kafka(shown_keys(GROUP_KEYS, own, layers, release).map(describe))
+}
+
+fn group_entry(
+    key: &'static ConfigKey,
+    own: &OptionValues,
+    layers: &ConfigLayers,
+    config: &BrokerConfig,
+    release: Release,
+) -> ConfigEntry {
+    if release >= Release::V4_3 && !key.synonyms.is_empty() {
+        return inheriting_entry(key, (own, ConfigSource::Group), layers, config, release);
+    }
+    let value = effective_value(key, own, config, release);
+    let source = if own.contains_key(key.name) {
+        ConfigSource::Group
+    } else {
+        ConfigSource::Default
+    };
+    let text = value.as_deref().unwrap_or_default();
+    let synonyms = vec![synonym(key.name, text, source, key.is_sensitive())];
+    entry(key, key.name, value, false, synonyms)
 }
 
 /// Describes the options of a client metrics subscription. A missing one has the defaults.

@@ -250,21 +250,22 @@ fn contains_name(message: &str, name: &str) -> bool {
 
 /// Warnings about values that are used unchanged although they look like mistakes.
 pub fn value_warnings(settings: &[Setting]) -> Vec<String> {
-    let remark = |setting: &Setting| {
-        let key = broker::find_option(&setting.name)?;
-        let odd = if key.kind == ConfigType::Password {
-            if properties::placeholder_providers(&setting.value).is_empty() {
-                return None;
-            }
-            UNRESOLVED_PLACEHOLDER.to_owned()
-        } else if DIRECTORY_OPTIONS.contains(&key.name) {
+    settings.iter().filter_map(value_warning).collect()
+}
+
+fn value_warning(setting: &Setting) -> Option<String> {
+    let key = broker::find_option(&setting.name)?;
+    let odd = if key.kind == ConfigType::Password {
+        if properties::placeholder_providers(&setting.value).is_empty() {
             return None;
-        } else {
-            suspicious_part(&setting.value)?
-        };
-        Some(format!("{} ({}): {odd}", setting.name, setting.origin))
+        }
+        UNRESOLVED_PLACEHOLDER.to_owned()
+    } else if DIRECTORY_OPTIONS.contains(&key.name) {
+        return None;
+    } else {
+        suspicious_part(&setting.value)?
     };
-    settings.iter().filter_map(remark).collect()
+    Some(format!("{} ({}): {odd}", setting.name, setting.origin))
 }
 
 /// Describes the part of a value that is probably a mistake.

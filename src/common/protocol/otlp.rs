@@ -136,20 +136,22 @@ impl Attribute {
 
 /// The encoded elements of a repeated field of messages.
 fn elements(mut message: Bytes, field: u32) -> impl Iterator<Item = Result<Bytes, DecodeError>> {
-    let mut next = move || {
-        while !message.is_empty() {
-            let (number, wire_type) = encoding::decode_key(&mut message)?;
-            let context = DecodeContext::default();
-            if number == field {
-                let mut element = Bytes::new();
-                encoding::bytes::merge(wire_type, &mut element, &mut message, context)?;
-                return Ok(Some(element));
-            }
-            encoding::skip_field(wire_type, number, &mut message, context)?;
+    std::iter::from_fn(move || take_element(&mut message, field).transpose())
+}
+
+/// Advances `message` past the next element of a repeated field, and returns that element.
+fn take_element(message: &mut Bytes, field: u32) -> Result<Option<Bytes>, DecodeError> {
+    while !message.is_empty() {
+        let (number, wire_type) = encoding::decode_key(message)?;
+        let context = DecodeContext::default();
+        if number == field {
+            let mut element = Bytes::new();
+            encoding::bytes::merge(wire_type, &mut element, message, context)?;
+            return Ok(Some(element));
         }
-        Ok(None)
-    };
-    std::iter::from_fn(move || next().transpose())
+        encoding::skip_field(wire_type, number, message, context)?;
+    }
+    Ok(None)
 }
 
 #[derive(Message)]

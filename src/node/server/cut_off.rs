@@ -96,35 +96,39 @@ impl CutOff {
             logs: Vec::new(),
             complete_logs: self.replicas.complete_logs(),
         };
-        let request = &request;
         let timeout = self.quorum.timeouts().request;
-        let ask = |address: HostAndPort| {
-            let location = ControllerLocation {
-                id: NodeId(-1),
-                epoch: LeaderEpoch(-1),
-                address,
-            };
-            let location = watch::channel(Some(location)).1;
-            let channel = ControllerRoute {
-                location,
-                ..route.clone()
-            }
-            .channel();
-            let fenced = async move {
-                let response = channel.call(request, timeout).await.ok();
-                response
-                    .filter(|it| it.error_code == 0 && it.is_fenced)
-                    .ok_or(())
-            };
-            fenced.boxed()
-        };
+        let ask = |address| send_to_controller(route, address, &request, timeout).boxed();
         let others = self
             .quorum
             .voters()
             .into_iter()
-            .filter(|it| it.0 != self.node);
-        let mut addresses: Vec<_> = others.filter_map(|it| it.1).collect();
+            .filter(|(id, _)| *id != self.node);
+        let mut addresses: Vec<_> = others.filter_map(|(_, address)| address).collect();
         addresses.extend_from_slice(self.quorum.bootstrap_servers());
         !addresses.is_empty() && select_ok(addresses.into_iter().map(ask)).await.is_ok()
+    }
+}
+
+/// Sends a heartbeat to the controller at an address. Succeeds only if the broker is then fenced.
+async fn send_to_controller(
+    route: &ControllerRoute,
+    address: HostAndPort,
+    request: &BrokerHeartbeatRequest,
+    timeout: Duration,
+) -> Result<(), ()> {
+    let location = ControllerLocation {
+        id: NodeId(-1),
+        epoch: LeaderEpoch(-1),
+        address,
+    };
+    let (_, location) = watch::channel(Some(location));
+    let channel = ControllerRoute {
+        location,
+        ..route.clone()
+    }
+    .channel();
+    match channel.call(request, timeout).await {
+        Ok(response) if response.error_code == 0 && response.is_fenced => Ok(()),
+        Ok(_) | Err(_) => Err(()),
     }
 }

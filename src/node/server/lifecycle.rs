@@ -260,28 +260,17 @@ impl Heartbeats {
         sent: &BrokerHeartbeatRequest,
         unfenced: &BTreeSet<i64>,
     ) {
-        let id = self.node_id;
         let replicas = &self.replicas;
         let wanted = self.responses.borrow().wanted_logs.clone();
         // After a failure, the wanted logs are those that were just sent.
         let is_new = |log: &LeaderlessPartition| sent.logs.iter().all(|it| it.partition != *log);
-        let is_awaited = |it: &PublishedImage| {
-            if wanted
+        let has_new_log = || {
+            wanted
                 .iter()
                 .any(|it| replicas.describe_log(it).is_some() && is_new(it))
-            {
-                return true;
-            }
-            let is_any_stopping = || {
-                it.image
-                    .alive_brokers()
-                    .any(|broker| broker.in_controlled_shutdown)
-            };
-            // The partitions of a fenced broker may wait for a sign of life from this one.
-            let is_any_gone = || !unfenced.is_subset(&unfenced_epochs(it));
-            let has_other_cordons = || cordoned_dirs(replicas, it) != sent.cordoned_log_dirs;
-            it.end_offset - 1 > sent.current_metadata_offset
-                && (is_fenced(it, id) || is_any_stopping() || is_any_gone() || has_other_cordons())
+        };
+        let is_awaited = |published: &PublishedImage| {
+            has_new_log() || is_heartbeat_urgent(published, sent, unfenced, replicas)
         };
         tokio::select! {
             biased;
@@ -298,6 +287,30 @@ impl Heartbeats {
 fn cordoned_dirs(replicas: &ReplicaManager, metadata: &PublishedImage) -> Option<Vec<DirectoryId>> {
     let version = metadata.image.features.metadata_version();
     (version >= MetadataVersion::CORDONED_DIRECTORIES).then(|| replicas.cordoned_dirs())
+}
+
+/// Whether the metadata has changed since the heartbeat `sent` in a way that calls for the next one
+/// at once. `unfenced` has the epochs of the brokers that were unfenced then.
+fn is_heartbeat_urgent(
+    published: &PublishedImage,
+    sent: &BrokerHeartbeatRequest,
+    unfenced: &BTreeSet<i64>,
+    replicas: &ReplicaManager,
+) -> bool {
+    let is_any_stopping = || {
+        published
+            .image
+            .alive_brokers()
+            .any(|broker| broker.in_controlled_shutdown)
+    };
+    // The partitions of a fenced broker may wait for a sign of life from this one.
+    let is_any_gone = || !unfenced.is_subset(&unfenced_epochs(published));
+    let has_other_cordons = || cordoned_dirs(replicas, published) != sent.cordoned_log_dirs;
+    published.end_offset - 1 > sent.current_metadata_offset
+        && (is_fenced(published, sent.broker_id)
+            || is_any_stopping()
+            || is_any_gone()
+            || has_other_cordons())
 }
 
 fn unfenced_epochs(metadata: &PublishedImage) -> BTreeSet<i64> {

@@ -53,19 +53,31 @@ pub(crate) async fn first_broker(brokers: &Brokers, caller: &Caller) -> Result<P
         if id != last {
             clock::sleep(HEAD_START).await;
         }
-        let asked = brokers.ask(id, caller, Task::CatchUp(published.end_offset));
-        let late = |_| unavailable(format!("broker {id} does not respond"));
-        let answer = clock::timeout(SEARCH_TIME, asked).await.map_err(late)?;
-        match serde_json::from_slice(&answer?) {
-            Ok(true) => Ok((id, Progress::CaughtUp)),
-            Ok(false) => Ok((id, Progress::Behind)),
-            Err(why) => Err(unavailable(format!("broker {id} answers wrongly: {why}"))),
-        }
+        progress_of(brokers, id, caller, published.end_offset)
+            .await
+            .map(|progress| (id, progress))
     };
     let answers = FuturesUnordered::from_iter(ids.iter().map(|id| ask(*id)));
     let (id, progress) = best_answer(answers).await?;
     brokers.first.store(id.0, Ordering::Relaxed);
     Ok(progress)
+}
+
+/// Asks a broker whether its metadata has reached `end_offset`.
+async fn progress_of(
+    brokers: &Brokers,
+    id: NodeId,
+    caller: &Caller,
+    end_offset: i64,
+) -> Result<Progress, Refusal> {
+    let asked = brokers.ask(id, caller, Task::CatchUp(end_offset));
+    let late = |_| unavailable(format!("broker {id} does not respond"));
+    let answer = clock::timeout(SEARCH_TIME, asked).await.map_err(late)?;
+    match serde_json::from_slice(&answer?) {
+        Ok(true) => Ok(Progress::CaughtUp),
+        Ok(false) => Ok(Progress::Behind),
+        Err(why) => Err(unavailable(format!("broker {id} answers wrongly: {why}"))),
+    }
 }
 
 /// Returns the first broker that has caught up, or else the first that is behind.

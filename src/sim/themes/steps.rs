@@ -54,19 +54,19 @@ pub(super) fn start_together(world: &World, ids: &[i32]) {
 
 /// Waits until the present processes of two brokers alone have these partitions in sync.
 pub(super) async fn expect_service(world: &World, brokers: &[i32], partitions: &[(&str, i32)]) {
-    let is_served = || {
-        let image = world.image();
-        let mut found = partitions
-            .iter()
-            .filter_map(|(topic, index)| image.partition(topic, *index));
-        brokers.iter().all(|id| world.is_active(*id))
-            && found.all(|it| {
-                it.has_leader()
-                    && it.isr.len() >= 2
-                    && it.isr.iter().all(|id| brokers.contains(&id.0))
-            })
-    };
+    let is_served = || are_served(world, brokers, partitions);
     world
         .within(RETURN_TIME, "the service of two nodes", is_served)
         .await;
+}
+
+fn are_served(world: &World, brokers: &[i32], partitions: &[(&str, i32)]) -> bool {
+    let image = world.image();
+    let mut found = partitions
+        .iter()
+        .filter_map(|(topic, index)| image.partition(topic, *index));
+    brokers.iter().all(|id| world.is_active(*id))
+        && found.all(|it| {
+            it.has_leader() && it.isr.len() >= 2 && it.isr.iter().all(|id| brokers.contains(&id.0))
+        })
 }

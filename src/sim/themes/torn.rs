@@ -80,24 +80,35 @@ async fn create_topics(client: &mut Client, is_synced: bool, segment_bytes: &str
     ];
     for (name, partitions) in topics {
         let create = async |client: &mut Client| {
-            let topic = Resource::topic(name);
             let voter = client.world.controller();
             admin::create_topic(client, name, partitions, replicas).await;
-            let bytes = if name == TRANSACTIONAL_TOPIC {
-                segment_bytes
-            } else {
-                LARGE_SEGMENT_BYTES
-            };
-            admin::set_option(client, voter, &topic, ("internal.segment.bytes", bytes)).await?;
-            if is_synced && name == TRANSACTIONAL_TOPIC {
-                admin::set_option(client, voter, &topic, ("flush.messages", "1")).await?;
-            }
-            Some(())
+            set_options(client, voter, name, is_synced, segment_bytes).await
         };
         client.retry(create).await;
     }
     client.world.settle().await;
     sleep_ms(50..=100).await;
+}
+
+/// Only the transactional topic gets `segment_bytes`, and a sync for each record if `is_synced`.
+async fn set_options(
+    client: &mut Client,
+    voter: i32,
+    name: &str,
+    is_synced: bool,
+    segment_bytes: &str,
+) -> Option<()> {
+    let topic = Resource::topic(name);
+    let bytes = if name == TRANSACTIONAL_TOPIC {
+        segment_bytes
+    } else {
+        LARGE_SEGMENT_BYTES
+    };
+    admin::set_option(client, voter, &topic, ("internal.segment.bytes", bytes)).await?;
+    if is_synced && name == TRANSACTIONAL_TOPIC {
+        admin::set_option(client, voter, &topic, ("flush.messages", "1")).await?;
+    }
+    Some(())
 }
 
 async fn start(producer: &mut Producer) {

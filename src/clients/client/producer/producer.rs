@@ -376,32 +376,32 @@ impl Producer {
     /// The n-th request has the n-th batch of each partition.
     fn requests(&self, partitions: &[(i32, Vec<Bytes>)]) -> Vec<ProduceRequest> {
         let count = partitions.iter().map(|it| it.1.len()).max().unwrap_or(0);
-        let transactional_id = self
-            .options
-            .transactions
-            .as_ref()
-            .map(|it| TransactionalId(string(&it.0)));
-        let request = |place: usize| {
-            let data = partitions.iter().filter_map(|(index, batches)| {
-                let records = Some(batches.get(place)?.clone());
-                Some(
-                    PartitionProduceData::default()
-                        .with_index(*index)
-                        .with_records(records),
-                )
-            });
-            // Versions before 13 have the name of the topic, later ones its id.
-            let topic = TopicProduceData::default()
-                .with_name(topic_name(&self.topic))
-                .with_topic_id(self.topic_id)
-                .with_partition_data(data.collect());
-            ProduceRequest::default()
-                .with_transactional_id(transactional_id.clone())
-                .with_acks(self.options.acks)
-                .with_timeout_ms(self.cluster.request_timeout_ms())
-                .with_topic_data(vec![topic])
-        };
-        (0..count).map(request).collect()
+        (0..count)
+            .map(|place| self.request(partitions, place))
+            .collect()
+    }
+
+    /// Builds the request with the batch at index `place` of each partition that has one.
+    fn request(&self, partitions: &[(i32, Vec<Bytes>)], place: usize) -> ProduceRequest {
+        let data = partitions.iter().filter_map(|(index, batches)| {
+            let records = Some(batches.get(place)?.clone());
+            Some(
+                PartitionProduceData::default()
+                    .with_index(*index)
+                    .with_records(records),
+            )
+        });
+        // Versions before 13 have the name of the topic, later ones its id.
+        let topic = TopicProduceData::default()
+            .with_name(topic_name(&self.topic))
+            .with_topic_id(self.topic_id)
+            .with_partition_data(data.collect());
+        let transactions = self.options.transactions.as_ref();
+        ProduceRequest::default()
+            .with_transactional_id(transactions.map(|it| TransactionalId(string(&it.0))))
+            .with_acks(self.options.acks)
+            .with_timeout_ms(self.cluster.request_timeout_ms())
+            .with_topic_data(vec![topic])
     }
 }
 

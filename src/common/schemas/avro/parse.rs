@@ -302,21 +302,23 @@ impl Parser<'_> {
     fn is_same_type(&self, first: TypeId, second: TypeId) -> bool {
         let one = &self.avro.types[first];
         let other = &self.avro.types[second];
-        let is_same_kind = || match (&one.kind, &other.kind) {
+        first == second
+            || (one.properties == other.properties && self.is_same_kind(&one.kind, &other.kind))
+    }
+
+    fn is_same_kind(&self, one: &Kind, other: &Kind) -> bool {
+        match (one, other) {
             (Kind::Primitive(one), Kind::Primitive(other)) => one == other,
             (Kind::Array(one), Kind::Array(other)) | (Kind::Map(one), Kind::Map(other)) => {
                 self.is_same_type(*one, *other)
             }
             (Kind::Union(one), Kind::Union(other)) => {
+                let mut branches = one.iter().zip(other);
                 one.len() == other.len()
-                    && one
-                        .iter()
-                        .zip(other)
-                        .all(|it| self.is_same_type(*it.0, *it.1))
+                    && branches.all(|(one, other)| self.is_same_type(*one, *other))
             }
             _ => false,
-        };
-        first == second || (one.properties == other.properties && is_same_kind())
+        }
     }
 
     /// The rules that need all names defined.

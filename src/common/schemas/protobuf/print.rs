@@ -271,20 +271,21 @@ impl Printer {
     }
 
     fn enums(&self, enums: &[EnumDescriptorProto]) -> String {
-        let print = |it: &EnumDescriptorProto| {
-            let ranges = it
-                .reserved_range
-                .iter()
-                .map(|it| range(it.start(), it.end(), i32::MAX));
-            let mut body =
-                self.reserved(ranges.collect(), &it.reserved_name) + &statements(options_of!(it));
-            for value in &it.value {
-                let options = bracketed(Vec::new(), options_of!(value));
-                let _ = writeln!(body, "{} = {}{options};", value.name(), value.number());
-            }
-            block(&format!("enum {}", it.name()), &[body])
-        };
-        enums.iter().map(print).collect()
+        enums.iter().map(|it| self.enumeration(it)).collect()
+    }
+
+    fn enumeration(&self, descriptor: &EnumDescriptorProto) -> String {
+        let ranges = descriptor
+            .reserved_range
+            .iter()
+            .map(|it| range(it.start(), it.end(), i32::MAX));
+        let mut body = self.reserved(ranges.collect(), &descriptor.reserved_name)
+            + &statements(options_of!(descriptor));
+        for value in &descriptor.value {
+            let options = bracketed(Vec::new(), options_of!(value));
+            let _ = writeln!(body, "{} = {}{options};", value.name(), value.number());
+        }
+        block(&format!("enum {}", descriptor.name()), &[body])
     }
 
     fn reserved(&self, ranges: Vec<String>, names: &[String]) -> String {

@@ -64,22 +64,8 @@ impl ReplicaMetrics {
     ) {
         collect_replication(out, &manager.replication_stats());
         let (partitions, departed) = manager.traffic();
-        let read = |(partition, traffic): (Arc<Partition>, _)| {
-            let state = partition.leader_and_isr();
-            // The metadata may be ahead, and the controller reports what has no leader there.
-            let registered = image.partition_by_id(partition.topic_id, partition.name.partition);
-            let has_leader = registered.is_some_and(|it| it.has_leader());
-            let is_leader = state.leader == node && has_leader && !partition.is_offline();
-            let late = || manager.late_transaction(&partition, now + LOCK_TIMEOUT);
-            Replica {
-                has_late_transaction: is_leader && late().is_some(),
-                size: partition.reader().size(),
-                partition,
-                state,
-                is_leader,
-                traffic,
-            }
-        };
+        let read =
+            |(partition, traffic)| Replica::read(partition, traffic, manager, node, image, now);
         let mut replicas: Vec<_> = partitions.into_iter().map(read).collect();
         collect_node(out, manager, &replicas, departed.of_node);
 
@@ -227,6 +213,31 @@ fn collect_topic(
 }
 
 impl Replica {
+    /// Takes the current state of a replica on the broker `node`.
+    fn read(
+        partition: Arc<Partition>,
+        traffic: TrafficCounts,
+        manager: &ReplicaManager,
+        node: NodeId,
+        image: &MetadataImage,
+        now: Instant,
+    ) -> Self {
+        let state = partition.leader_and_isr();
+        // The metadata may be ahead, and the controller reports what has no leader there.
+        let registered = image.partition_by_id(partition.topic_id, partition.name.partition);
+        let has_leader = registered.is_some_and(|it| it.has_leader());
+        let is_leader = state.leader == node && has_leader && !partition.is_offline();
+        let late = || manager.late_transaction(&partition, now + LOCK_TIMEOUT);
+        Self {
+            has_late_transaction: is_leader && late().is_some(),
+            size: partition.reader().size(),
+            partition,
+            state,
+            is_leader,
+            traffic,
+        }
+    }
+
     fn is_under_replicated(&self) -> bool {
         self.is_leader && self.state.isr.len() < self.state.replicas.len()
     }

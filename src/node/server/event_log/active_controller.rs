@@ -24,19 +24,24 @@ pub(crate) fn start(node_id: NodeId, quorum: &QuorumView, tasks: &Tasks) {
     let observe = move || (!*observed.borrow()).then_some(());
     let quorum = quorum.clone();
     let log = move |state, seconds: u64| match state {
-        Some(()) if quorum.disk_watch().is_hanging() => warn!(
-            seconds,
-            "this node has no active controller: the disk of its metadata log does not respond"
-        ),
-        Some(()) => {
-            let cause = quorum.why_no_leader_yet();
-            let cause = cause.as_deref().unwrap_or(NO_MAJORITY);
-            warn!(seconds, "this node has no active controller: {cause}");
-        }
+        Some(()) => warn_of_no_controller(&quorum, seconds),
         None => info!(seconds, "this node has an active controller again"),
     };
     let lasting = log_while_it_lasts(has_controller, DELAY, observe, log);
     tasks.spawn_until_stopped("log-no-controller", lasting);
+}
+
+fn warn_of_no_controller(quorum: &QuorumView, seconds: u64) {
+    if quorum.disk_watch().is_hanging() {
+        warn!(
+            seconds,
+            "this node has no active controller: the disk of its metadata log does not respond"
+        );
+        return;
+    }
+    let cause = quorum.why_no_leader_yet();
+    let cause = cause.as_deref().unwrap_or(NO_MAJORITY);
+    warn!(seconds, "this node has no active controller: {cause}");
 }
 
 async fn log_changes(node_id: NodeId, quorum: QuorumView, has_controller: watch::Sender<bool>) {

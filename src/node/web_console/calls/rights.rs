@@ -69,22 +69,7 @@ pub(super) enum Object {
 /// The operations of the user who has logged in, so that the page can disable the others.
 pub(super) async fn own(ctx: &Context, object: Object) -> Answer {
     let on = |kind, name: &str| allowed(&ctx.permissions, kind, name);
-    let on_any_topic = |operation: Operation| {
-        let image = ctx.image();
-        let named = image
-            .acls
-            .iter()
-            .map(|it| it.1)
-            .filter(|it| it.resource_type == ResourceType::TOPIC);
-        let mut names = [""]
-            .into_iter()
-            .chain(named.map(|it| it.resource_name.as_str()));
-        Vec::from_iter(
-            names
-                .any(|it| ctx.permissions.allow(operation, Resource::Topic(it)))
-                .then(|| format!("{operation:?}")),
-        )
-    };
+    let on_any_topic = |operation| allowed_on_any_topic(ctx, operation);
     let operations = match object {
         Object::Cluster => on(ResourceType::CLUSTER, CLUSTER_NAME),
         Object::Topic(Some(name)) => on(ResourceType::TOPIC, &name),
@@ -96,6 +81,19 @@ pub(super) async fn own(ctx: &Context, object: Object) -> Answer {
         Object::Subject(None) => on_any_topic(Operation::Write),
     };
     Ok(json!({"allowed": operations}))
+}
+
+/// Lists the name of the operation if the user may execute it on some topic, and nothing otherwise.
+/// It tries each topic name in the ACLs, and the empty name for the topics that no ACL names.
+fn allowed_on_any_topic(ctx: &Context, operation: Operation) -> Vec<String> {
+    let image = ctx.image();
+    let acls = image.acls.iter().map(|(_, acl)| acl);
+    let of_topics = acls.filter(|acl| acl.resource_type == ResourceType::TOPIC);
+    let mut names = [""]
+        .into_iter()
+        .chain(of_topics.map(|acl| acl.resource_name.as_str()));
+    let is_allowed = names.any(|name| ctx.permissions.allow(operation, Resource::Topic(name)));
+    Vec::from_iter(is_allowed.then(|| format!("{operation:?}")))
 }
 
 #[derive(Deserialize)]

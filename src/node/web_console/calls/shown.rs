@@ -85,6 +85,16 @@ struct Data {
 }
 
 impl Data {
+    /// Copies at most `bytes_max` bytes.
+    fn beginning_of(stored: &[u8], bytes_max: usize) -> Self {
+        Self {
+            size: stored.len(),
+            bytes: stored[..stored.len().min(bytes_max)].to_vec(),
+            notes: Vec::new(),
+            is_text_cut: false,
+        }
+    }
+
     fn is_cut(&self) -> bool {
         self.bytes.len() < self.size || self.is_text_cut
     }
@@ -140,15 +150,9 @@ impl ShownRecord {
         let (mut room, part_max) = extent.bytes();
         let mut stored = record.headers();
         let mut copy = |stored: &[u8]| {
-            let bytes = stored[..stored.len().min(room).min(part_max)].to_vec();
-            room -= bytes.len();
-            let size = stored.len();
-            Data {
-                size,
-                bytes,
-                notes: Vec::new(),
-                is_text_cut: false,
-            }
+            let data = Data::beginning_of(stored, room.min(part_max));
+            room -= data.bytes.len();
+            data
         };
         let key = record.key.map(|it| copy(it).with(&meanings[0], part_max));
         let value = record.value.map(|it| copy(it).with(&meanings[1], part_max));

@@ -183,21 +183,6 @@ fn find_lost_option(
     listener: &str,
     option: &str,
 ) -> Option<String> {
-    let last_word = option.rsplit('.').next()?;
-    let is_meant = |name: &str, value: &str| match option {
-        KEYS_OPTION => {
-            name.contains("jwk")
-                && ["url", "uri", "endpoint"]
-                    .iter()
-                    .any(|it| name.ends_with(it))
-        }
-        _ => {
-            !value.trim().is_empty()
-                && ["expected", "oauthbearer"]
-                    .iter()
-                    .any(|it| name.ends_with(&format!("{it}.{last_word}")))
-        }
-    };
     let is_of_other_listener = |name: &str| {
         let parts = name
             .strip_prefix("listener.name.")
@@ -210,9 +195,21 @@ fn find_lost_option(
     };
     let of_jaas = options.jaas_with_prefix("");
     let mut all = config.given.iter().chain(&of_jaas);
-    let lost = all
-        .find(|(name, value)| is_meant(&name.to_lowercase(), value) && !is_of_other_listener(name));
+    let lost = all.find(|(name, value)| {
+        resembles_option(&name.to_lowercase(), value, option) && !is_of_other_listener(name)
+    });
     lost.map(|(name, _)| name.clone())
+}
+
+/// Whether a setting with this name, in lower case, and this value was probably meant as `option`.
+fn resembles_option(name: &str, value: &str, option: &str) -> bool {
+    if option == KEYS_OPTION {
+        let endings = ["url", "uri", "endpoint"];
+        return name.contains("jwk") && endings.iter().any(|it| name.ends_with(it));
+    }
+    let last_word = option.rsplit('.').next().unwrap_or(option);
+    let endings = ["expected", "oauthbearer"].map(|word| format!("{word}.{last_word}"));
+    !value.trim().is_empty() && endings.iter().any(|it| name.ends_with(it))
 }
 
 /// Whether a listener has OAUTHBEARER here, or may have it on the brokers that share the file of
