@@ -120,7 +120,7 @@ public class JavaClient {
             for (int number = 0; number < RECORDS; number++) sent.add(producer.send(recordAt(topic, number)));
             producer.flush();
             for (int number = 0; number < RECORDS; number++) {
-                // B034: the base offset in a response is that of the first record.
+                // The base offset in a response is that of the first record.
                 same(sent.get(number).get().offset(), (long) number, topic + ": the offset of a delivery");
             }
             same(producer.partitionsFor(topic).size(), 2, topic + ": partitions");
@@ -196,7 +196,7 @@ public class JavaClient {
             Map<TopicPartition, OffsetAndTimestamp> found = consumer.offsetsForTimes(Map.of(partition, FIRST_TIME + 11_001));
             OffsetAndTimestamp wanted = new OffsetAndTimestamp(12, FIRST_TIME + 12_000, Optional.of(0));
             same(found, Map.of(partition, wanted), "offsets for times");
-            // B085: no record has such a late timestamp.
+            // No record has such a late timestamp.
             found = consumer.offsetsForTimes(Map.of(partition, FIRST_TIME + 29_001));
             same(found, Collections.singletonMap(partition, null), "after the last");
             consumer.assign(Set.of(partition));
@@ -204,7 +204,7 @@ public class JavaClient {
             same(consumer.position(partition), 30L, "the position at the end");
             consumer.seekToBeginning(Set.of(partition));
             same(consumer.position(partition), 0L, "the position at the beginning");
-            // B095: this offset is one after the end of the log.
+            // This offset is one after the end of the log.
             consumer.seek(partition, 31);
             boolean refused = false;
             for (int round = 0; round < 50 && !refused; round++) {
@@ -222,7 +222,7 @@ public class JavaClient {
         NewTopic changed = new NewTopic("java-changed", 1, (short) 1).configs(Map.of("retention.ms", "86400001"));
         CreateTopicsOptions onlyCheck = new CreateTopicsOptions().validateOnly(true);
         admin.createTopics(List.of(changed), onlyCheck).all().get();
-        // B165: a request with validateOnly creates nothing.
+        // A request with validateOnly creates nothing.
         same(admin.listTopics().names().get().contains("java-changed"), false, "a topic that was only checked");
         var created = admin.createTopics(List.of(changed));
         created.all().get();
@@ -234,7 +234,7 @@ public class JavaClient {
         refuses(InvalidTopicException.class, () -> admin.createTopics(List.of(new NewTopic("a b", 1, (short) 1))).all().get());
         refuses(InvalidReplicationFactorException.class, () -> admin.createTopics(List.of(new NewTopic("three", 1, (short) 3))).all().get());
         refuses(InvalidPartitionsException.class, () -> admin.createTopics(List.of(new NewTopic("none", 0, (short) 1))).all().get());
-        // B166
+        // An invalid value is refused, and the connection stays open.
         NewTopic wrong = new NewTopic("wrong", 1, (short) 1).configs(Map.of("cleanup.policy", "foo"));
         refuses(InvalidConfigurationException.class, () -> admin.createTopics(List.of(wrong)).all().get());
 
@@ -269,11 +269,11 @@ public class JavaClient {
         same(retention.source(), ConfigEntry.ConfigSource.DYNAMIC_TOPIC_CONFIG, "its source");
         same(retention.type(), ConfigEntry.ConfigType.LONG, "its type");
         same(retention.documentation().isEmpty(), false, "it has no documentation");
-        // B173
+        // Tools such as Kafka Connect check the cleanup policy of their topics.
         same(found.get(topic).get("cleanup.policy").value(), "delete", "cleanup.policy");
         same(found.get(broker).get("node.id").value(), "1", "node.id");
         same(found.get(broker).get("node.id").isReadOnly(), true, "node.id can be changed");
-        // B172
+        // A missing topic gets an error, and no default options.
         ConfigResource missing = new ConfigResource(ConfigResource.Type.TOPIC, "missing");
         refuses(UnknownTopicOrPartitionException.class, () -> admin.describeConfigs(List.of(missing)).all().get());
     }

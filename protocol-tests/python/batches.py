@@ -1,7 +1,7 @@
 """Sends record batches that no client library creates: batches.py BOOTSTRAP
 
-They come from bug reports about other brokers, with the ids of the project's list. The expected error codes are those of
-Apache Kafka 4.1.2. Accepted batches must be stored unchanged.
+They come from bug reports about other brokers. The expected error codes are those of Apache Kafka 4.1.2.
+Accepted batches must be stored unchanged.
 """
 
 import gzip
@@ -72,52 +72,52 @@ def invalid_headers(connection):
     def refused(what, wanted, data):
         among(connection.produce(topic, data)[0], wanted if isinstance(wanted, tuple) else (wanted,), what)
 
-    # B051
-    refused("B051: gaps between offsets", INVALID_RECORD, batch(three((0, 2, 5)), last_delta=5))
-    # B052
+    # The offsets in a batch must be consecutive.
+    refused("gaps between offsets", INVALID_RECORD, batch(three((0, 2, 5)), last_delta=5))
+    # The header of a batch must agree with its contents.
     for count in (0, -1, 2, 4, 2**31 - 1, -(2**31)):
-        refused(f"B052: a count of {count}", INVALID_RECORD, batch(good, count=count, last_delta=2))
+        refused(f"a count of {count}", INVALID_RECORD, batch(good, count=count, last_delta=2))
     for count in (2, 4, 1):
-        refused(f"B052: {count} records said, 3 there", INVALID_RECORD, batch(good, count=count))
-    refused("B052: 2^31-1 records said", INVALID_RECORD, batch(good, count=2**31 - 1))
+        refused(f"{count} records said, 3 there", INVALID_RECORD, batch(good, count=count))
+    refused("2^31-1 records said", INVALID_RECORD, batch(good, count=2**31 - 1))
     for delta in (1, 3, -1, 2**31 - 1):
-        refused(f"B052: a last delta of {delta}", INVALID_RECORD, batch(good, last_delta=delta))
-    refused("B052: a control batch", INVALID_RECORD, batch(good, attributes=0x20))
-    refused("B052: a producer without a sequence", INVALID_RECORD, batch(good, producer=(1, 0, -1)))
-    refused("B052: a wrong checksum", CORRUPT, batch(good, checksum=1))
-    refused("B052: a length too short", CORRUPT, batch(good, length=20))
-    refused("B052: a length of nothing", CORRUPT, batch(good, length=0))
-    refused("B052: a negative length", CORRUPT, batch(good, length=-1))
-    refused("B052: a batch of magic 3", CORRUPT, batch(good, magic=3))
-    refused("B052: a record's length too long", INVALID_RECORD, batch([b"\x7f" + good[0][1:]]))
-    refused("B052: a record's length is negative", INVALID_RECORD, batch([b"\x01" + good[0][1:]]))
-    refused("B052: bytes behind the records", INVALID_RECORD, batch(good + [b"xyz"], count=3))
-    refused("B052: a transactional batch without an id", TRANSACTIONAL_ID_DENIED, batch(good, attributes=0x10))
-    # B063: Apache Kafka fails with an internal error here, which clients do not retry.
+        refused(f"a last delta of {delta}", INVALID_RECORD, batch(good, last_delta=delta))
+    refused("a control batch", INVALID_RECORD, batch(good, attributes=0x20))
+    refused("a producer without a sequence", INVALID_RECORD, batch(good, producer=(1, 0, -1)))
+    refused("a wrong checksum", CORRUPT, batch(good, checksum=1))
+    refused("a length too short", CORRUPT, batch(good, length=20))
+    refused("a length of nothing", CORRUPT, batch(good, length=0))
+    refused("a negative length", CORRUPT, batch(good, length=-1))
+    refused("a batch of magic 3", CORRUPT, batch(good, magic=3))
+    refused("a record's length too long", INVALID_RECORD, batch([b"\x7f" + good[0][1:]]))
+    refused("a record's length is negative", INVALID_RECORD, batch([b"\x01" + good[0][1:]]))
+    refused("bytes behind the records", INVALID_RECORD, batch(good + [b"xyz"], count=3))
+    refused("a transactional batch without an id", TRANSACTIONAL_ID_DENIED, batch(good, attributes=0x10))
+    # Apache Kafka fails with an internal error here, which clients do not retry.
     for codec in (5, 6, 7):
-        refused(f"B063: codec {codec}", UNKNOWN, batch(good, attributes=codec))
+        refused(f"codec {codec}", UNKNOWN, batch(good, attributes=codec))
     # The compressed records are invalid bytes.
     for codec in (GZIP, SNAPPY, LZ4, ZSTD):
-        refused(f"B063: codec {codec} and garbage", UNKNOWN, batch([], count=3, attributes=codec, body=b"garbage" * 9))
-    # B032: message sets from before Kafka 0.11.
-    refused("B032: magic 1", INVALID_RECORD, batch(good, magic=1))
-    same(connection.fetch(topic, 0, max_wait=0)[:2], (0, 0), "B052: nothing was appended")
+        refused(f"codec {codec} and garbage", UNKNOWN, batch([], count=3, attributes=codec, body=b"garbage" * 9))
+    # Message sets from before Kafka 0.11.
+    refused("magic 1", INVALID_RECORD, batch(good, magic=1))
+    same(connection.fetch(topic, 0, max_wait=0)[:2], (0, 0), "nothing was appended")
 
-    # B051: offsets within a compressed batch are reassigned (KAFKA-9080). Apache Kafka 4.1.2 intends this, but
+    # Offsets within a compressed batch are reassigned (KAFKA-9080). Apache Kafka 4.1.2 intends this, but
     # fails with "UnsupportedOperationException: key is skipped in PartialDefaultRecord".
     for number, deltas in enumerate(((0, 0, 0), (5, 9, 1))):
         data = batch(three(deltas), attributes=GZIP, codec=gzip.compress)
         error, base, _ = connection.produce(topic, data)
-        among(error, (0, UNKNOWN), f"B051: inner offsets {deltas}")
+        among(error, (0, UNKNOWN), f"inner offsets {deltas}")
         if error == 0:
             base, _, count, body = stored(connection, topic)[number]
             anew = b"".join(three())
-            same((base, count, gzip.decompress(body)), (3 * number, 3, anew), f"B051: what is stored of {deltas}")
+            same((base, count, gzip.decompress(body)), (3 * number, 3, anew), f"what is stored of {deltas}")
     connection.create("compacted", configs=[("cleanup.policy", "compact")])
     keyless = batch(three(), attributes=GZIP, codec=gzip.compress)
     same(connection.produce("compacted", keyless)[0], INVALID_RECORD, "a record without a key, compacted")
-    same(connection.produce(topic, b"")[0], INVALID_RECORD, "B052: no batch at all")
-    same(connection.produce(topic, batch(three()) + batch(three()))[0], INVALID_RECORD, "B052: two batches")
+    same(connection.produce(topic, b"")[0], INVALID_RECORD, "no batch at all")
+    same(connection.produce(topic, batch(three()) + batch(three()))[0], INVALID_RECORD, "two batches")
 
 
 def codecs(connection):
@@ -144,9 +144,9 @@ def codecs(connection):
         head = b"\x82SNAPPY\0" + struct.pack(">ii", 1, 1)
         return head + b"".join(struct.pack(">i", len(block)) + block for block in blocks)
 
-    sent("B056: snappy in xerial's frame", SNAPPY, xerial)
-    sent("B056: snappy in xerial's frame, two blocks", SNAPPY, xerial_blocks)
-    sent("B056: snappy as it is", SNAPPY, lambda data: bytes(cramjam.snappy.compress_raw(data)))
+    sent("snappy in xerial's frame", SNAPPY, xerial)
+    sent("snappy in xerial's frame, two blocks", SNAPPY, xerial_blocks)
+    sent("snappy as it is", SNAPPY, lambda data: bytes(cramjam.snappy.compress_raw(data)))
 
     for linked in (False, True):
         for block_size in (lz4.frame.BLOCKSIZE_MAX64KB, lz4.frame.BLOCKSIZE_MAX4MB):
@@ -161,7 +161,7 @@ def codecs(connection):
                             "store_size": store_size,
                         }
                         sent(
-                            f"B058: lz4 {options}",
+                            f"lz4 {options}",
                             LZ4,
                             lambda data, options=options: lz4.frame.compress(data, **options),
                             # Apache Kafka does not read linked blocks ("Dependent block stream is unsupported").
@@ -174,22 +174,22 @@ def codecs(connection):
         frame[6] ^= 0xFF
         return bytes(frame)
 
-    sent("B059: lz4 with the old wrong checksum", LZ4, broken, (UNKNOWN,))
-    sent("B060: gzip of two members", GZIP, lambda data: gzip.compress(data[:20]) + gzip.compress(data[20:]))
-    sent("B060: gzip with padding", GZIP, lambda data: gzip.compress(data) + b"\0" * 8)
+    sent("lz4 with the old wrong checksum", LZ4, broken, (UNKNOWN,))
+    sent("gzip of two members", GZIP, lambda data: gzip.compress(data[:20]) + gzip.compress(data[20:]))
+    sent("gzip with padding", GZIP, lambda data: gzip.compress(data) + b"\0" * 8)
 
     def unsized(data):
         return zstandard.ZstdCompressor(write_content_size=False).compress(data)
 
-    sent("B061: zstd without its size", ZSTD, unsized)
-    sent("B061: zstd of two frames", ZSTD, lambda data: unsized(data[:20]) + unsized(data[20:]))
+    sent("zstd without its size", ZSTD, unsized)
+    sent("zstd of two frames", ZSTD, lambda data: unsized(data[:20]) + unsized(data[20:]))
     window = zstandard.ZstdCompressionParameters(window_log=23, write_content_size=False)
     sent(
-        "B061: zstd with a window of 8 MiB",
+        "zstd with a window of 8 MiB",
         ZSTD,
         lambda data: zstandard.ZstdCompressor(compression_params=window).compressobj().compress(data) or unsized(data),
     )
-    same(stored(connection, topic) == wanted, True, "B056-B061: what is stored is what was sent")
+    same(stored(connection, topic) == wanted, True, "what is stored is what was sent")
 
 
 def sequences(connection):
@@ -201,19 +201,19 @@ def sequences(connection):
         records = [record(b"%d" % sequence, delta) for delta in range(count)]
         return connection.produce(topic, batch(records, producer=(producer_id, epoch, sequence)))[:2]
 
-    # B045
+    # A duplicate is recognized only among the last five batches of its producer.
     for sequence in range(10):
-        same(send(sequence), (0, sequence), f"B045: sequence {sequence}")
-    same(send(6), (0, 6), "B045: one of the last five again")
-    same(send(1)[0], OUT_OF_ORDER, "B045: an older one again")
-    same(send(12)[0], OUT_OF_ORDER, "B045: a gap")
-    same(connection.fetch(topic, 10, max_wait=0)[1], 10, "B045: the end")
+        same(send(sequence), (0, sequence), f"sequence {sequence}")
+    same(send(6), (0, 6), "one of the last five again")
+    same(send(1)[0], OUT_OF_ORDER, "an older one again")
+    same(send(12)[0], OUT_OF_ORDER, "a gap")
+    same(connection.fetch(topic, 10, max_wait=0)[1], 10, "the end")
     # This batch overlaps the last one, but is not a repetition of it.
-    same(send(8, 4)[0], OUT_OF_ORDER, "B045: an overlap")
-    # B043: a new epoch starts with sequence number 0, and an old epoch is rejected.
-    same(send(0, epoch=epoch + 1), (0, 10), "B043: a new epoch")
-    same(send(10)[0], 47, "B043: the old epoch")
-    same(send(5, epoch=epoch + 2)[0], OUT_OF_ORDER, "B043: a new epoch from 5 on")
+    same(send(8, 4)[0], OUT_OF_ORDER, "an overlap")
+    # A new epoch starts with sequence number 0, and an old epoch is rejected.
+    same(send(0, epoch=epoch + 1), (0, 10), "a new epoch")
+    same(send(10)[0], 47, "the old epoch")
+    same(send(5, epoch=epoch + 2)[0], OUT_OF_ORDER, "a new epoch from 5 on")
 
     other, other_epoch = connection.init_producer()
 
@@ -222,13 +222,13 @@ def sequences(connection):
         return connection.produce(topic, batch(records, producer=(other, other_epoch, sequence)))[:2]
 
     # An unknown producer may start with any sequence number.
-    same(wrap(2**31 - 3, 5), (0, 11), "B043: a batch across the wrap")
-    same(wrap(2, 1), (0, 16), "B043: the next one")
-    same(wrap(2**31 - 3, 5), (0, 11), "B043: the batch across the wrap again")
+    same(wrap(2**31 - 3, 5), (0, 11), "a batch across the wrap")
+    same(wrap(2, 1), (0, 16), "the next one")
+    same(wrap(2**31 - 3, 5), (0, 11), "the batch across the wrap again")
 
 
 def concurrent_producers(connection):
-    # B046
+    # A batch that is sent twice at the same time is stored once.
     topic = "twice"
     connection.create(topic)
     producer_id, epoch = connection.init_producer()
@@ -246,54 +246,54 @@ def concurrent_producers(connection):
     [thread.start() for thread in threads]
     [thread.join() for thread in threads]
     wanted = [(0, sequence) for sequence in range(200)]
-    same(answers, [wanted, wanted], "B046: both copies of a batch")
-    same(connection.fetch(topic, 200, max_wait=0)[1], 200, "B046: the end")
+    same(answers, [wanted, wanted], "both copies of a batch")
+    same(connection.fetch(topic, 200, max_wait=0)[1], 200, "the end")
 
 
 def times(connection):
     now = int(time.time() * 1000)
     topic = "times"
     connection.create(topic)
-    # B040
+    # A timestamp may be old or missing, but not far in the future.
     late = batch(three(), first_time=now + 7_200_000)
-    same(connection.produce(topic, late)[0], INVALID_TIMESTAMP, "B040: two hours ahead")
-    same(connection.produce(topic, batch(three(), first_time=1))[0], 0, "B040: long ago")
-    same(connection.produce(topic, batch(three(), first_time=-1))[0], 0, "B040: without a time")
-    same(connection.produce(topic, batch(three(), first_time=-5))[0], 0, "B040: before 1970")
+    same(connection.produce(topic, late)[0], INVALID_TIMESTAMP, "two hours ahead")
+    same(connection.produce(topic, batch(three(), first_time=1))[0], 0, "long ago")
+    same(connection.produce(topic, batch(three(), first_time=-1))[0], 0, "without a time")
+    same(connection.produce(topic, batch(three(), first_time=-5))[0], 0, "before 1970")
     # The maximum timestamp in the header is corrected if the broker parses the records.
     error, base, _ = connection.produce(topic, batch(three(), first_time=100, last_time=500))
-    same(error, 0, "B085: a latest time that no record has")
-    # B084: timestamps are checked in each record, compressed or not.
+    same(error, 0, "a latest time that no record has")
+    # Timestamps are checked in each record, compressed or not.
     for codec, compress in ((NONE, lambda data: data), (GZIP, gzip.compress)):
         topic = f"inside-{codec}"
         connection.create(topic)
         records = [record(b"x", delta, timestamp_delta=100 * delta) for delta in range(3)]
         data = batch(records, attributes=codec, codec=compress, first_time=100, last_time=300)
-        same(connection.produce(topic, data)[0], 0, "B084: three times in a batch")
+        same(connection.produce(topic, data)[0], 0, "three times in a batch")
         for asked, wanted in ((50, (0, 100, 0)), (150, (0, 200, 1)), (200, (0, 200, 1)), (301, (0, -1, -1))):
-            same(connection.list_offset(topic, asked), wanted, f"B084: codec {codec}, the offset at {asked}")
-    # B085: timestamps may be out of order.
+            same(connection.list_offset(topic, asked), wanted, f"codec {codec}, the offset at {asked}")
+    # Timestamps may be out of order.
     topic = "out-of-order"
     connection.create(topic)
     for at in (300, 100, 200):
         connection.produce(topic, batch([record(b"x")], first_time=at))
     for asked, wanted in ((150, (0, 300, 0)), (0, (0, 300, 0)), (301, (0, -1, -1))):
-        same(connection.list_offset(topic, asked), wanted, f"B085: the offset at {asked}")
-    # B039
+        same(connection.list_offset(topic, asked), wanted, f"the offset at {asked}")
+    # With LogAppendTime, the broker sets the timestamp.
     topic = "appended"
     connection.create(topic, configs=[("message.timestamp.type", "LogAppendTime")])
     for what, attributes, codec in (("plain", NONE, lambda data: data), ("gzip", GZIP, gzip.compress)):
         data = batch(three(), first_time=now + 7_200_000, attributes=attributes, codec=codec)
         error, base, append_time = connection.produce(topic, data)
-        same(error, 0, f"B039: {what}")
-        same(now - 1000 <= append_time <= now + 60_000, True, f"B039: {what}: it was appended at {append_time}")
+        same(error, 0, f"{what}")
+        same(now - 1000 <= append_time <= now + 60_000, True, f"{what}: it was appended at {append_time}")
         stored = connection.fetch(topic, base)[2]
         stored_attributes, _, _, last = struct.unpack_from(">hiqq", stored, 21)
-        same((stored_attributes & 8, last), (8, append_time), f"B039: {what}: what is stored")
+        same((stored_attributes & 8, last), (8, append_time), f"{what}: what is stored")
 
 
 def decompression_bombs(connection):
-    # B066: a record of a few kilobytes that decompresses to a gigabyte.
+    # A record of a few kilobytes that decompresses to a gigabyte.
     topic = "decompression_bombs"
     connection.create(topic)
     zeros = zstandard.ZstdCompressor(level=1).compressobj()
@@ -304,8 +304,8 @@ def decompression_bombs(connection):
         body += zeros.compress(chunk)
     body += zeros.flush()
     error = connection.produce(topic, batch([], count=1, attributes=ZSTD, body=body))[0]
-    same(error != 0, True, f"B066: zeros in place of records: {error}")
-    same(connection.fetch(topic, 0, max_wait=0)[1], 0, "B066: nothing was appended")
+    same(error != 0, True, f"zeros in place of records: {error}")
+    same(connection.fetch(topic, 0, max_wait=0)[1], 0, "nothing was appended")
 
 
 main()

@@ -1,5 +1,5 @@
-//! Bugs that users of other brokers reported about administration and large numbers of topics, by
-//! their ids in the project's list. The expected behaviour is that of Apache Kafka 4.1.2.
+//! Bugs that users of other brokers reported about administration and large numbers of topics.
+//! The expected behaviour is that of Apache Kafka 4.1.2.
 
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::thread;

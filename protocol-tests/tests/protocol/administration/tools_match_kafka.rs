@@ -1,5 +1,7 @@
 //! The output of Kafka's command-line tools is the same for Barnabas and Apache Kafka. This covers
-//! the reports B025, B042, B088, B164, B165, B166 and B182.
+//! what other brokers got wrong: the cluster id in a response without topics, null and empty
+//! values, special timestamps, topic names that collide or are long, `validateOnly`, and invalid
+//! values of options.
 
 use std::fs;
 use std::time::Duration;

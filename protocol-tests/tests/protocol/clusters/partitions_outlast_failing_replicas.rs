@@ -203,7 +203,7 @@ fn a_controller_counts_fenced_brokers_and_offline_partitions() {
     cluster.wait_until("broker 1 is missed", || counts() == [1, 1, 2]);
 }
 
-/// Also B038 in the project's list of reported bugs.
+/// This also covers `min.insync.replicas` with `acks=all`, which other brokers got wrong.
 #[test]
 fn below_the_minimum_isr_nothing_is_committed_and_the_last_follower_stays_eligible() {
     let mut cluster = Cluster::start_three_brokers(&[]);

@@ -189,7 +189,7 @@ fn an_upgrade_of_kraft_version_needs_all_voters_and_records_their_directories() 
     }
 }
 
-/// This covers the report B207.
+/// Voters that return must not keep the quorum from electing a leader.
 #[test]
 fn four_voters_elect_a_leader_after_half_of_them_were_frozen() {
     let mut cluster = Cluster::start(&[BOTH; 4], &[SHORT_SESSION]);

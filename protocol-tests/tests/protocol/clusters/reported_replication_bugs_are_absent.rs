@@ -1,5 +1,5 @@
-//! Bugs that users of other brokers reported about replication and leader epochs, by their ids in
-//! the project's list. The expected behaviour is that of Apache Kafka 4.1.2.
+//! Bugs that users of other brokers reported about replication and leader epochs.
+//! The expected behaviour is that of Apache Kafka 4.1.2.
 
 use std::fs;
 
@@ -22,7 +22,7 @@ const FENCED_LEADER_EPOCH: i16 = 74;
 const UNKNOWN_LEADER_EPOCH: i16 = 75;
 
 #[test]
-fn b026_brokers_behind_one_address_are_distinguished_by_their_ids() {
+fn brokers_behind_one_address_are_distinguished_by_their_ids() {
     let mut cluster = Cluster::prepare_three_brokers(&[(
         "listener.security.protocol.map",
         "PLAINTEXT:PLAINTEXT,PROXY:PLAINTEXT,CONTROLLER:PLAINTEXT",
@@ -51,7 +51,7 @@ fn b026_brokers_behind_one_address_are_distinguished_by_their_ids() {
 }
 
 #[test]
-fn b046_a_retry_waits_until_the_first_copy_is_replicated() {
+fn a_retry_waits_until_the_first_copy_is_replicated() {
     let mut cluster = Cluster::start_three_brokers(PATIENT);
     cluster.create_topic_on("t", &[&[1, 2]], &[]);
     cluster.write("t", &["a"]);
@@ -76,7 +76,7 @@ fn b046_a_retry_waits_until_the_first_copy_is_replicated() {
 }
 
 #[test]
-fn b047_sequences_are_checked_only_by_the_leader_and_move_with_it() {
+fn sequences_are_checked_only_by_the_leader_and_move_with_it() {
     let cluster = Cluster::start_three_brokers(&[]);
     cluster.create_topic_on("t", &[&[1, 2]], &[]);
     let send = |id, sequence| {
@@ -101,7 +101,7 @@ fn b047_sequences_are_checked_only_by_the_leader_and_move_with_it() {
 }
 
 #[test]
-fn b054_b176_requests_that_wait_for_a_stalled_follower_time_out_once() {
+fn requests_that_wait_for_a_stalled_follower_time_out_once() {
     let mut cluster = Cluster::start_three_brokers(PATIENT);
     cluster.create_topic_on("t", &[&[1, 2, 3]], &[]);
     cluster.write("t", &["a"]);
@@ -125,7 +125,7 @@ fn b054_b176_requests_that_wait_for_a_stalled_follower_time_out_once() {
 }
 
 #[test]
-fn b048_b089_b176_other_brokers_refuse_requests_and_name_the_leader() {
+fn other_brokers_refuse_requests_and_name_the_leader() {
     let cluster = Cluster::start_three_brokers(&[]);
     let topic_id = cluster.create_topic_on("t", &[&[1, 2]], &[]);
     cluster.write("t", &["a"]);
@@ -153,7 +153,7 @@ fn b048_b089_b176_other_brokers_refuse_requests_and_name_the_leader() {
 }
 
 #[test]
-fn b109_b205_followers_continue_at_a_log_start_inside_a_batch() {
+fn followers_continue_at_a_log_start_inside_a_batch() {
     let mut cluster = Cluster::start_three_brokers(&[]);
     cluster.create_topic_on("t", &[&[1, 2]], &[]);
     cluster.write("t", &["a"]);
@@ -168,7 +168,7 @@ fn b109_b205_followers_continue_at_a_log_start_inside_a_batch() {
 }
 
 #[test]
-fn b157_the_coordinator_leads_the_partition_of_the_hash_code() {
+fn the_coordinator_leads_the_partition_of_the_hash_code() {
     let cluster = Cluster::start_three_brokers(&[("offsets.topic.num.partitions", "7")]);
     cluster.coordinator("first");
     let partitions = cluster.wait_for_partitions("__consumer_offsets", |_| true);
@@ -180,7 +180,7 @@ fn b157_the_coordinator_leads_the_partition_of_the_hash_code() {
 }
 
 #[test]
-fn b200_the_leader_returns_the_end_of_past_epochs() {
+fn the_leader_returns_the_end_of_past_epochs() {
     let cluster = Cluster::start_three_brokers(&[]);
     cluster.create_topic_on("t", &[&[1, 2]], &[]);
     cluster.write("t", &["epoch 0"; 10]);
@@ -210,7 +210,7 @@ fn b200_the_leader_returns_the_end_of_past_epochs() {
 }
 
 #[test]
-fn b201_b202_leaders_that_alternate_end_with_equal_logs_and_epochs() {
+fn leaders_that_alternate_end_with_equal_logs_and_epochs() {
     let mut cluster = Cluster::start_three_brokers(&[]);
     let topics = ["with-prefix", "without-prefix"];
     for topic in topics {
@@ -242,7 +242,7 @@ fn b201_b202_leaders_that_alternate_end_with_equal_logs_and_epochs() {
 }
 
 #[test]
-fn b203_the_high_watermark_advances_when_the_leader_is_alone_in_the_isr() {
+fn the_high_watermark_advances_when_the_leader_is_alone_in_the_isr() {
     let options = [PATIENT[0], ("replica.lag.time.max.ms", "1000")];
     let mut cluster = Cluster::start_three_brokers(&options);
     cluster.create_topic_on("t", &[&[1, 2]], &[]);
@@ -256,7 +256,7 @@ fn b203_the_high_watermark_advances_when_the_leader_is_alone_in_the_isr() {
 }
 
 #[test]
-fn b209_a_returning_broker_does_not_use_the_log_of_a_deleted_topic() {
+fn a_returning_broker_does_not_use_the_log_of_a_deleted_topic() {
     let mut cluster = Cluster::start_three_brokers(&[]);
     cluster.create_topic("t", 1, 3, &[]);
     cluster.write("t", &["old"]);
@@ -274,7 +274,7 @@ fn b209_a_returning_broker_does_not_use_the_log_of_a_deleted_topic() {
 }
 
 #[test]
-fn b212_a_fenced_broker_returns_as_the_preferred_leader() {
+fn a_fenced_broker_returns_as_the_preferred_leader() {
     let mut cluster = Cluster::start_three_brokers(&[
         ("broker.session.timeout.ms", "6000"),
         ("broker.heartbeat.interval.ms", "300"),

@@ -1,5 +1,5 @@
 //! Consumer groups (KIP-848) with raw requests: those of Apache Kafka, and bugs that users of other
-//! brokers reported, by their ids in the project's list.
+//! brokers reported.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -194,35 +194,27 @@ fn a_fenced_member_can_rejoin_with_its_member_id() {
     // An old epoch is fenced, but not the previous one of a member that may have missed the
     // last response.
     let old = connection.call(1, &heartbeat("g", "ann", first));
-    assert_eq!(old.error_code, FENCED_MEMBER_EPOCH, "B137");
+    assert_eq!(old.error_code, FENCED_MEMBER_EPOCH);
     let missed = connection.call(1, &actual);
-    assert_eq!(
-        (missed.error_code, missed.member_epoch),
-        (0, second),
-        "B137"
-    );
+    assert_eq!((missed.error_code, missed.member_epoch), (0, second));
     let ahead = connection.call(1, &heartbeat("g", "ann", 7));
-    assert_eq!(ahead.error_code, FENCED_MEMBER_EPOCH, "B137");
+    assert_eq!(ahead.error_code, FENCED_MEMBER_EPOCH);
     // Apache Kafka 4.1.2 also fences a member that rejoins two epochs later (KAFKA-19233).
     if is_barnabas_under_test() {
         let again = connection.call(1, &join("g", "ann", "t"));
-        assert_eq!((again.error_code, again.member_epoch), (0, second), "B137");
-        assert_eq!(assigned(&again), kept, "B137");
+        assert_eq!((again.error_code, again.member_epoch), (0, second));
+        assert_eq!(assigned(&again), kept);
     }
 
     // A member that leaves is removed at once, even if it still owns partitions.
     let left = connection.call(1, &heartbeat("g", "bob", -1));
-    assert_eq!((left.error_code, left.member_epoch), (0, -1), "B139");
+    assert_eq!((left.error_code, left.member_epoch), (0, -1));
     let stale = connection.call(1, &heartbeat("g", "bob", second));
-    assert_eq!(stale.error_code, UNKNOWN_MEMBER_ID, "B139");
+    assert_eq!(stale.error_code, UNKNOWN_MEMBER_ID);
     let unknown = connection.call(1, &heartbeat("h", "bob", second));
-    assert_eq!(unknown.error_code, GROUP_ID_NOT_FOUND, "B139");
+    assert_eq!(unknown.error_code, GROUP_ID_NOT_FOUND);
     let back = connection.call(1, &join("g", "bob", "t"));
-    assert_eq!(
-        (back.error_code, back.member_epoch),
-        (0, second + 2),
-        "B139"
-    );
+    assert_eq!((back.error_code, back.member_epoch), (0, second + 2));
 }
 
 fn static_join(group: &str, instance: &str, member: &str) -> JoinGroupRequest {
@@ -306,25 +298,25 @@ fn a_static_member_keeps_its_partitions_when_it_changes_the_protocol() {
     // KAFKA-17228: a static member switches to the consumer protocol without leaving the group.
     let over = join("g", "new", "t").with_instance_id(Some(str_bytes("i")));
     let response = connection.call(1, &over);
-    assert_eq!(response.error_code, 0, "B138");
-    assert_eq!(assigned(&response).len(), 2, "B138");
+    assert_eq!(response.error_code, 0);
+    assert_eq!(assigned(&response).len(), 2);
     // A second member with the same instance id is rejected until the first one leaves temporarily.
     let third = join("g", "newer", "t").with_instance_id(Some(str_bytes("i")));
     let refused = connection.call(1, &third);
-    assert_eq!(refused.error_code, UNRELEASED_INSTANCE_ID, "B138");
+    assert_eq!(refused.error_code, UNRELEASED_INSTANCE_ID);
     let away = heartbeat("g", "new", -2).with_instance_id(Some(str_bytes("i")));
-    assert_eq!(connection.call(1, &away).member_epoch, -2, "B138");
+    assert_eq!(connection.call(1, &away).member_epoch, -2);
     let taken = connection.call(1, &third);
-    assert_eq!(taken.error_code, 0, "B138");
-    assert_eq!(assigned(&taken).len(), 2, "B138");
+    assert_eq!(taken.error_code, 0);
+    assert_eq!(assigned(&taken).len(), 2);
     let old = heartbeat("g", "new", response.member_epoch).with_instance_id(Some(str_bytes("i")));
     let fenced = connection.call(1, &old);
-    assert_eq!(fenced.error_code, FENCED_INSTANCE_ID, "B138");
+    assert_eq!(fenced.error_code, FENCED_INSTANCE_ID);
     // When the static member switches back, the group becomes a classic group again.
     let back = connection.call(9, &static_join("g", "i", ""));
-    assert_eq!(back.error_code, 0, "B138");
+    assert_eq!(back.error_code, 0);
     let gone = describe_group(&mut connection, "g");
-    assert_eq!(gone.error_code, GROUP_ID_NOT_FOUND, "B138");
+    assert_eq!(gone.error_code, GROUP_ID_NOT_FOUND);
 }
 
 #[test]
@@ -341,11 +333,11 @@ fn group_options_override_session_and_heartbeat_intervals_within_limits() {
         ("consumer.heartbeat.interval.ms", "6000", 0),
     ] {
         let found = alter_option(&mut connection, (GROUP, "g"), option, Some(value));
-        assert_eq!(found, error_code, "B141 {option}={value}");
+        assert_eq!(found, error_code, "{option}={value}");
     }
     let epoch = connection.call(1, &join("g", "ann", "t")).member_epoch;
     // The coordinator applies options a moment after they are set.
-    broker.wait_until("B141: the interval changes", || {
+    broker.wait_until("the interval changes", || {
         connection
             .call(1, &heartbeat("g", "ann", epoch))
             .heartbeat_interval_ms

@@ -1,5 +1,5 @@
-//! Bugs that users of other brokers reported about classic groups and offsets, by their ids in the
-//! project's list. The group coordinator has unit tests of its own.
+//! Bugs that users of other brokers reported about classic groups and offsets. The group
+//! coordinator has unit tests of its own.
 
 use std::time::Duration;
 
@@ -267,18 +267,18 @@ fn a_group_coordinator_is_found_for_any_group_id() {
         let actual = found.coordinators.iter();
         let actual: Vec<_> = actual.map(|it| (&*it.key, it.error_code)).collect();
         let expected = [("g", 0), ("", 0), ("g", 0), ("grüße 😀", 0)];
-        assert_eq!(actual, expected, "B157, version {version}");
+        assert_eq!(actual, expected, "version {version}");
         for kind in [2, 3, -1] {
             let refused = client.call(version, &find(kind, &["g"]));
             let actual = refused.coordinators.iter();
             let actual: Vec<_> = actual.map(|it| (it.node_id.0, it.error_code)).collect();
-            assert_eq!(actual, [(-1, 42)], "B157, kind {kind}, version {version}");
+            assert_eq!(actual, [(-1, 42)], "kind {kind}, version {version}");
         }
     }
     let list = ListGroupsRequest::default();
     let listed = client.call(4, &list).groups.into_iter();
     let listed: Vec<_> = listed.map(|it| it.group_id.to_string()).collect();
-    assert_eq!(listed, ["g"], "B157");
+    assert_eq!(listed, ["g"]);
 }
 
 #[test]

@@ -29,29 +29,29 @@ fn sessions_keep_to_their_epochs_and_release_at_their_end() {
         bob.version = version;
 
         let opening = ann.try_fetch(&[(0..=0, ACCEPT)]).unwrap();
-        assert_eq!(opening.error_code, INVALID_REQUEST, "B142");
+        assert_eq!(opening.error_code, INVALID_REQUEST);
         ann.epoch = 1;
-        assert_eq!(ann.fetch().error_code, SHARE_SESSION_NOT_FOUND, "B142");
+        assert_eq!(ann.fetch().error_code, SHARE_SESSION_NOT_FOUND);
         ann.epoch = 0;
         assert_eq!(ann.fetch_some().acquired, [(0..=4, 1)]);
         ann.epoch += 1;
-        assert_eq!(ann.fetch().error_code, INVALID_SHARE_SESSION_EPOCH, "B142");
+        assert_eq!(ann.fetch().error_code, INVALID_SHARE_SESSION_EPOCH);
         ann.epoch -= 1;
 
         assert_eq!(bob.fetch().acquired, []);
         let of_other = bob.acknowledge(&[(0..=0, ACCEPT)]);
-        assert_eq!(of_other, INVALID_RECORD_STATE, "B142");
+        assert_eq!(of_other, INVALID_RECORD_STATE);
         let renewal = if version == 2 { 0 } else { INVALID_REQUEST };
         assert_eq!(ann.acknowledge(&[(0..=4, RENEW)]), renewal);
 
-        assert_eq!(ann.close(&[(0..=0, ACCEPT), (2..=3, GAP)]), 0, "B142");
+        assert_eq!(ann.close(&[(0..=0, ACCEPT), (2..=3, GAP)]), 0);
         ann.epoch = 1;
-        assert_eq!(ann.fetch().error_code, SHARE_SESSION_NOT_FOUND, "B142");
+        assert_eq!(ann.fetch().error_code, SHARE_SESSION_NOT_FOUND);
         let mut released = Vec::new();
         while released.len() < 2 {
             released.extend(bob.fetch_some().acquired);
         }
-        assert_eq!(released, [(1..=1, 2), (4..=4, 2)], "B142");
+        assert_eq!(released, [(1..=1, 2), (4..=4, 2)]);
         assert_eq!(bob.acknowledge(&[(1..=1, ACCEPT), (4..=4, ACCEPT)]), 0);
         let progress = start_offset_and_lag(&mut client, &group, ("jobs", 0));
         assert_eq!(progress.map(|(_, lag)| lag), Some(0));

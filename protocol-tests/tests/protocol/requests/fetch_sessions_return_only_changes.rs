@@ -1,4 +1,5 @@
-//! Fetch sessions (KIP-227) with raw requests. This covers the reports B100 and B101.
+//! Fetch sessions (KIP-227) with raw requests. This covers what other brokers got wrong: fetches
+//! that get no session, and sessions that lose track of forgotten partitions, epochs or topic ids.
 
 use kafka_protocol::messages::create_acls_request::AclCreation;
 use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic, ForgottenTopic};

@@ -3,7 +3,8 @@
 //! broker must keep serving others with little memory.
 //!
 //! The original requests, `fixtures/requests.txt` and `fixtures/recorded.txt`, were serialized by
-//! Apache Kafka. This covers the reports B006, B008, B052 and B063.
+//! Apache Kafka. This covers what other brokers got wrong: invalid lengths of strings in a header,
+//! tagged fields of other versions, wrong counts in the header of a batch, and unknown codecs.
 
 use std::collections::BTreeMap;
 use std::io::ErrorKind;

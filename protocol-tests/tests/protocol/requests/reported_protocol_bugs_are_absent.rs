@@ -1,5 +1,5 @@
-//! Bugs that users of other brokers reported, by their ids in the project's list; the README says
-//! where each id is tested. The expected behaviour is that of Apache Kafka 4.1.2.
+//! Bugs that users of other brokers reported about the protocol.
+//! The expected behaviour is that of Apache Kafka 4.1.2.
 
 use std::time::{Duration, Instant};
 

@@ -22,7 +22,7 @@ fn start_broker() -> Broker {
     Broker::start_with(&[AUTHORIZER, ALLOW_EVERYONE])
 }
 
-/// Adds, lists and removes ACLs of every kind. B195 is among them.
+/// Adds, lists and removes ACLs of every kind. The filters include `any` and `match`.
 fn management_steps() -> Vec<ToolCall> {
     let lines = [
         "--list",
@@ -60,7 +60,7 @@ fn management_steps() -> Vec<ToolCall> {
     calls("kafka-acls", &lines)
 }
 
-/// Leaves the client the permissions that the names of the resources suggest. B192 is among them.
+/// Leaves the client the permissions that the names of the resources suggest. Some are prefixed.
 fn restricting_steps() -> Vec<ToolCall> {
     let topics = ["abc", "hidden", "described", "readable", "written"];
     let create =

@@ -120,12 +120,16 @@ fn the_first_version_of_the_handshake_is_followed_by_bare_messages() {
     client
         .send(&with_length_prefix(b"alice\0alice\0hunter2"))
         .unwrap();
-    assert_eq!(client.receive().unwrap(), Some(Bytes::new()), "B186");
+    assert_eq!(
+        client.receive().unwrap(),
+        Some(Bytes::new()),
+        "after a handshake of version 0, tokens have no header"
+    );
     client.create_topic("orders", 1);
 
     let mut client = handshake(&broker, 0, "PLAIN");
     client.send(&with_length_prefix(b"\0alice\0wrong")).unwrap();
-    client.expect_closed("B186: a wrong password");
+    client.expect_closed("a wrong password");
 }
 
 #[test]
@@ -144,15 +148,22 @@ fn scram_serves_nobody_without_a_proof_and_hides_which_users_exist() {
             &mut client,
             &format!("c=biws,{nonce},p={}=", "A".repeat(43)),
         );
-        client.expect_closed("B184: a wrong proof");
+        client.expect_closed("a wrong proof");
         (challenge.rsplit(',').next().unwrap().to_owned(), response)
     });
     assert_eq!(known.1.error_code, 58);
-    assert_eq!(known, unknown, "B190");
+    assert_eq!(
+        known, unknown,
+        "the refusal does not show whether the user exists"
+    );
 
     let (mut client, _) = introduce("bob");
-    assert_eq!(client.call(12, &metadata("orders")).brokers, [], "B184");
-    client.expect_closed("B184: a request in place of the proof");
+    assert_eq!(
+        client.call(12, &metadata("orders")).brokers,
+        [],
+        "no metadata before the proof"
+    );
+    client.expect_closed("a request in place of the proof");
 }
 
 #[test]

@@ -1,5 +1,5 @@
-//! Bugs that users of other brokers reported about compaction, deletion and recovery, by their ids
-//! in the project's list. The expected behaviour is that of Apache Kafka 4.1.2.
+//! Bugs that users of other brokers reported about compaction, deletion and recovery.
+//! The expected behaviour is that of Apache Kafka 4.1.2.
 
 use std::fs;
 use std::thread;

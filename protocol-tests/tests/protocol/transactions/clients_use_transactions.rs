@@ -134,7 +134,7 @@ fn transactions_span_barnabas_and_apache_kafka() {
     }
 }
 
-/// This covers the report B159.
+/// The tool shows the contents of ListTransactions, DescribeProducers and DescribeTransactions.
 #[test]
 fn kafka_transactions_prints_the_same_as_for_apache_kafka() {
     let unverified = [("transaction.partition.verification.enable", "false")];
@@ -262,7 +262,8 @@ fn records_are_processed_exactly_once_on_three_nodes() {
 /// The records that each of the three copiers gets for each kill, which are ten transactions.
 const RECORDS_PER_KILL: usize = 500;
 
-/// Kills three times, or for `PROTOCOL_TESTS_SECONDS`. This covers the reports B144 and B152.
+/// Kills three times, or for `PROTOCOL_TESTS_SECONDS`. The last stable offset must not pass an open
+/// transaction, and no transaction may stay prepared after its coordinator has moved.
 fn check_pipeline_under_kills(nodes: u8) {
     let mut random = SeededRandom::with_printed_seed("exactly once");
     let seconds =

@@ -1,5 +1,5 @@
-//! Bugs that users of other brokers reported about transactions, by their ids in the
-//! project's list. Tests of fetches append batches to the log of a stopped broker.
+//! Bugs that users of other brokers reported about transactions. Tests of fetches append batches to
+//! the log of a stopped broker.
 
 use std::fs::OpenOptions;
 use std::io::Write;
@@ -224,7 +224,11 @@ fn a_transaction_completes_although_one_of_its_topics_is_deleted() {
     delete_topic(client, "deleted");
     producer.commit(client);
     wait_for_state(client, "writer", "CompleteCommit");
-    assert_eq!(read_committed(client, "kept", 0).values, ["value"], "B154");
+    assert_eq!(
+        read_committed(client, "kept", 0).values,
+        ["value"],
+        "the marker for a deleted topic does not block the commit"
+    );
 }
 
 #[test]
@@ -247,7 +251,7 @@ fn transactional_ids_expire_unless_their_transaction_is_open() {
     broker.restart();
     let client = &mut Connection::open(&broker);
     for id in ["used", "unused"] {
-        broker.wait_until("B160: the id expires", || {
+        broker.wait_until("the id expires", || {
             describe_transaction(client, id).error_code == TRANSACTIONAL_ID_NOT_FOUND
         });
     }
@@ -275,7 +279,10 @@ fn old_producers_get_an_error_that_they_retry_while_there_is_no_coordinator() {
         .with_topics(vec![topic]);
     for version in 0..2 {
         let error_code = client.call(version, &request).topics[0].partitions[0].error_code;
-        assert_eq!(error_code, COORDINATOR_NOT_AVAILABLE, "B158");
+        assert_eq!(
+            error_code, COORDINATOR_NOT_AVAILABLE,
+            "old versions get an error that their clients retry"
+        );
     }
 }
 
@@ -295,7 +302,7 @@ fn the_next_coordinator_completes_a_prepared_transaction() {
         assert_eq!(
             find_coordinator(&mut next, TRANSACTION, &id),
             number % 3 + 1,
-            "B157: {id}"
+            "the coordinator of {id} follows from its hash code"
         );
     }
 
@@ -313,13 +320,17 @@ fn the_next_coordinator_completes_a_prepared_transaction() {
     assert_eq!(
         next.call(4, &init_request(&id, 60_000)).error_code,
         CONCURRENT_TRANSACTIONS,
-        "B152"
+        "a prepared transaction is completed before the next one"
     );
     cluster.restart(3);
     wait_for_state(&mut next, &id, "CompleteCommit");
     for (partition, node) in [(0, 1), (1, 3)] {
         let read = read_committed(&mut Connection::open(cluster.node(node)), "t", partition);
-        assert_eq!(read.values, ["value"], "B152");
+        assert_eq!(
+            read.values,
+            ["value"],
+            "the next coordinator writes the missing marker"
+        );
     }
 }
 
@@ -418,7 +429,10 @@ fn a_transaction_stays_open_when_retention_deletes_its_first_records() {
     assert!(committed_offsets(&broker, "t").is_empty());
     broker.kill();
     broker.restart();
-    assert!(committed_offsets(&broker, "t").is_empty(), "B144");
+    assert!(
+        committed_offsets(&broker, "t").is_empty(),
+        "the last stable offset does not pass the open transaction"
+    );
 
     let client = &mut Connection::open(&broker);
     producer.abort(client);

@@ -73,7 +73,8 @@ fn barnabas_recovers_the_transactions_of_apache_kafka() {
     check_crashes(ApacheKafka, BrokerKind::from_env());
 }
 
-/// The directory goes from `writer` to `recoverer` and back. This covers B144, B153 and B156.
+/// The directory goes from `writer` to `recoverer` and back. After a crash, the last stable offset
+/// must not pass an open transaction, and producers and their pending offsets must be known.
 fn check_crashes(writer: BrokerKind, recoverer: BrokerKind) -> Broker {
     let mut broker = Broker::prepare(&[
         ("offsets.topic.num.partitions", &PARTITIONS.to_string()),
