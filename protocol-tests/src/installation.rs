@@ -1,9 +1,14 @@
 //! The directories that tests have in common.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 /// The variable with a directory that lasts for one run of `scripts/test`.
 pub(crate) const RUN_DIRECTORY: &str = "PROTOCOL_TESTS_RUN_DIRECTORY";
+
+/// The directory `protocol-tests` of the repository.
+pub fn tests_dir() -> &'static Path {
+    Path::new(env!("CARGO_MANIFEST_DIR"))
+}
 
 /// The directory into which `scripts/install-test-tools` installs the tools.
 pub fn tools_dir() -> PathBuf {

@@ -2,12 +2,12 @@
 //! Confluent and Bitnami, and the profile `secure` of `compose.yaml`.
 
 use std::fs;
-use std::path::Path;
 use std::process::Command;
 
 use protocol_tests::broker::free_port;
 use protocol_tests::built_in_tools::run_built_in_tool;
 use protocol_tests::containers::docker;
+use protocol_tests::installation::tests_dir;
 use protocol_tests::process::run;
 use protocol_tests::tools::read_yaml;
 use protocol_tests::wait::{LIMIT, wait_until};
@@ -215,7 +215,7 @@ fn the_profile_secure_runs_with_the_files_of_scripts_secrets() {
     let Some(mut project) = Project::new() else {
         return;
     };
-    let repository = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
+    let repository = tests_dir().join("..");
     let here = project.path("compose");
     fs::create_dir(&here).unwrap();
     let mut script = Command::new(repository.join("scripts/secrets"));

@@ -1,7 +1,6 @@
 //! The nodes of the profile `monitoring` of `compose.yaml`, and the targets of its Prometheus.
 
-use std::path::Path;
-
+use protocol_tests::installation::tests_dir;
 use protocol_tests::tools::read_yaml;
 use protocol_tests::wait::wait_until;
 
@@ -12,7 +11,7 @@ fn the_targets_of_prometheus_are_the_nodes_of_one_cluster() {
     let Some(mut project) = Project::new() else {
         return;
     };
-    let read = |file| read_yaml(&Path::new(env!("CARGO_MANIFEST_DIR")).join(file));
+    let read = |file| read_yaml(&tests_dir().join(file));
     let compose = read("../compose.yaml");
     for name in compose["services"]["prometheus"]["depends_on"]
         .as_array()

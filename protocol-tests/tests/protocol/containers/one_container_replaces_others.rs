@@ -1,9 +1,9 @@
 //! The image in the place of a broker with a registry and a console, of Redpanda, and of a CI service.
 
 use std::collections::BTreeSet;
-use std::path::Path;
 
 use protocol_tests::containers::{Container, docker, image_under_test};
+use protocol_tests::installation::tests_dir;
 use protocol_tests::tools::read_yaml;
 use serde_json::Value;
 
@@ -23,7 +23,7 @@ fn the_compose_example_keeps_the_addresses_of_three_services() {
     let Some(mut project) = Project::new() else {
         return;
     };
-    let examples = Path::new(env!("CARGO_MANIFEST_DIR")).join("../examples/compose");
+    let examples = tests_dir().join("../examples/compose");
     let [before, after] =
         ["before.yaml", "after.yaml"].map(|it| read_yaml(&examples.join(it))["services"].take());
     let ports = |services: &Value| {

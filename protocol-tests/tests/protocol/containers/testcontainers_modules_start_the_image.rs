@@ -2,12 +2,13 @@
 //! Each program runs several tests in parallel, which write and read.
 
 use std::collections::HashSet;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::process::Command;
 use std::time::{Duration, UNIX_EPOCH};
 
 use protocol_tests::containers::image_under_test;
 use protocol_tests::failure::set_up_failed;
+use protocol_tests::installation::tests_dir;
 use protocol_tests::process::{RunningProgram, run};
 use protocol_tests::tools::tools_dir;
 use protocol_tests::wait::LIMIT;
@@ -61,7 +62,7 @@ fn go_tests_start_containers() {
 }
 
 fn source(file: &str) -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join(file)
+    tests_dir().join(file)
 }
 
 /// Runs a program with the image as its last argument. It prints a line for each container whose

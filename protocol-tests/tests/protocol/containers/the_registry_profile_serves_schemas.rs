@@ -1,7 +1,6 @@
 //! The node of the profile `registry` of `compose.yaml`.
 
-use std::path::Path;
-
+use protocol_tests::installation::tests_dir;
 use protocol_tests::tools::read_yaml;
 use protocol_tests::wait::wait_until;
 
@@ -12,7 +11,7 @@ fn its_variables_open_the_registry() {
     let Some(mut project) = Project::new() else {
         return;
     };
-    let compose = read_yaml(&Path::new(env!("CARGO_MANIFEST_DIR")).join("../compose.yaml"));
+    let compose = read_yaml(&tests_dir().join("../compose.yaml"));
     let variables = compose["services"]["registry"]["environment"]
         .as_object()
         .unwrap()

@@ -1,7 +1,6 @@
 //! The nodes of the profile `tiered` of `compose.yaml`, and their shared volume.
 
-use std::path::Path;
-
+use protocol_tests::installation::tests_dir;
 use protocol_tests::tools::read_yaml;
 use protocol_tests::wait::wait_until;
 
@@ -12,7 +11,7 @@ fn all_replicas_delete_the_record_that_one_has_uploaded() {
     let Some(mut project) = Project::new() else {
         return;
     };
-    let compose = read_yaml(&Path::new(env!("CARGO_MANIFEST_DIR")).join("../compose.yaml"));
+    let compose = read_yaml(&tests_dir().join("../compose.yaml"));
     let services = compose["services"].as_object().unwrap().iter();
     for (name, service) in services.filter(|it| it.1["profiles"][0] == "tiered") {
         let variables = service["environment"].as_object().unwrap().iter();

@@ -1,12 +1,13 @@
 //! The curl lines of docs/reference/control-api.md, and the example for Testcontainers.
 
 use std::fs;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::process::Command;
 use std::time::Duration;
 
 use protocol_tests::containers::image_under_test;
 use protocol_tests::dev::DevCluster;
+use protocol_tests::installation::tests_dir;
 use protocol_tests::process::{RunningProgram, run};
 use protocol_tests::skip_unless_barnabas;
 use protocol_tests::tools::{kcat_with_input, tools_dir};
@@ -14,7 +15,7 @@ use protocol_tests::tools::{kcat_with_input, tools_dir};
 const LIMIT: Duration = Duration::from_secs(240);
 
 fn in_project(path: &str) -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("..").join(path)
+    tests_dir().join("..").join(path)
 }
 
 #[test]

@@ -5,9 +5,11 @@ mod packages_keep_the_data;
 mod packages_serve_tests;
 mod version_names_the_commit;
 
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
+
+use protocol_tests::installation::tests_dir;
 
 /// A path in the repository.
 fn source(path: &str) -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("..").join(path)
+    tests_dir().join("..").join(path)
 }

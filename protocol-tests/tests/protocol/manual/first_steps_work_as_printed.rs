@@ -3,12 +3,12 @@
 
 use std::fs;
 use std::os::unix::fs::symlink;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::process::Command;
 
 use protocol_tests::broker::binary;
 use protocol_tests::failure::set_up;
-use protocol_tests::installation::tools_dir;
+use protocol_tests::installation::{tests_dir, tools_dir};
 use protocol_tests::page::{Page, Step};
 use protocol_tests::process::run;
 use protocol_tests::wait::LIMIT;
@@ -133,7 +133,7 @@ fn run_first_program(heading: &str, language: &str, file: &str) {
         return;
     };
     let page = Page::read("develop/clients.md");
-    let examples = Path::new(env!("CARGO_MANIFEST_DIR")).join("../examples/first");
+    let examples = tests_dir().join("../examples/first");
     let program = fs::read_to_string(examples.join(file)).unwrap();
     assert_eq!(page.section(heading).blocks_in(language), [program]);
 

@@ -3,6 +3,7 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
+use protocol_tests::installation::tests_dir;
 use protocol_tests::log_dirs::paths_in;
 
 /// Directories that builds, nodes or other programs have written.
@@ -17,7 +18,7 @@ const GENERATED: [&str; 7] = [
 ];
 
 fn root() -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("..")
+    tests_dir().join("..")
 }
 
 /// Each text file below a directory, with its text.

@@ -6,6 +6,7 @@ use std::process::Command;
 use protocol_tests::broker::{BrokerKind, free_port};
 use protocol_tests::cluster::{Cluster, Roles};
 use protocol_tests::dev::DevCluster;
+use protocol_tests::installation::tests_dir;
 use protocol_tests::process::{RunningProgram, run};
 use protocol_tests::registry::Registry;
 use protocol_tests::timeouts::SHORT_SESSION;
@@ -90,7 +91,7 @@ fn a_browser_shows_and_resets_partitions_without_an_offset() {
 
 #[test]
 fn the_modules_without_a_browser_pass_their_stories() {
-    let stories = concat!(env!("CARGO_MANIFEST_DIR"), "/node/console-stories.mjs");
+    let stories = tests_dir().join("node/console-stories.mjs");
     run("node", Command::new("node").arg(stories), b"", LIMIT).expect_success();
 }
 

@@ -1,8 +1,8 @@
 //! Keeps the rules, the dashboard, their page of the manual and the table of metrics consistent.
 
 use std::collections::BTreeSet;
-use std::path::Path;
 
+use protocol_tests::installation::tests_dir;
 use protocol_tests::prometheus::{RULES, promtool};
 use protocol_tests::tools::read_yaml;
 
@@ -70,7 +70,7 @@ fn every_query_of_the_dashboard_is_about_the_chosen_cluster() {
 
 #[test]
 fn the_profile_monitoring_listens_on_loopback_and_mounts_what_exists() {
-    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
+    let root = tests_dir().join("..");
     let compose = read_yaml(&root.join("compose.yaml"));
     let services = compose["services"].as_object().unwrap().values();
     let services: Vec<_> = services

@@ -4,7 +4,7 @@
 //! in `fixtures/kafka`.
 
 use std::collections::BTreeMap;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::process::Command;
 
 use kafka_protocol::messages::{
@@ -12,6 +12,7 @@ use kafka_protocol::messages::{
 };
 use protocol_tests::BrokerKind::{ApacheKafka, Barnabas};
 use protocol_tests::built_in_tools::run_built_in_tool;
+use protocol_tests::installation::tests_dir;
 use protocol_tests::log_dirs::{extract_to_log_dir, names_in, utf8};
 use protocol_tests::process::run;
 use protocol_tests::share::{QUICK_GROUPS, set_start_offset, start_offset_and_lag};
@@ -54,7 +55,7 @@ fn live_release() -> &'static str {
 }
 
 fn archive(release: &str) -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("fixtures/kafka/{release}.tar.gz"))
+    tests_dir().join(format!("fixtures/kafka/{release}.tar.gz"))
 }
 
 #[track_caller]

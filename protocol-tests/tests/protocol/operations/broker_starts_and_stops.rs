@@ -9,6 +9,7 @@ use kafka_protocol::messages::metadata_response::MetadataResponse;
 use kafka_protocol::messages::{DescribeClusterRequest, FindCoordinatorRequest, MetadataRequest};
 use nix::sys::signal::Signal;
 use protocol_tests::broker::{binary, free_port, without_kafka_variables};
+use protocol_tests::installation::tests_dir;
 use protocol_tests::process::{Output, RunningProgram, run};
 use protocol_tests::tools::tools_dir;
 use protocol_tests::wire::{Connection, fetch, frame, metadata};
@@ -380,7 +381,7 @@ fn without_configuration_the_broker_listens_on_localhost_9092() {
     without_kafka_variables(&mut command)
         .arg("-rn")
         .arg(tools_dir().join("python/bin/python"))
-        .arg(Path::new(env!("CARGO_MANIFEST_DIR")).join("python/alone.py"))
+        .arg(tests_dir().join("python/alone.py"))
         .arg(binary())
         .current_dir(directory.path())
         .env("HOME", directory.path())

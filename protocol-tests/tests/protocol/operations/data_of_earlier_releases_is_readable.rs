@@ -11,6 +11,7 @@ use std::process::Command;
 use std::time::Duration;
 
 use protocol_tests::broker::{binary, free_port};
+use protocol_tests::installation::tests_dir;
 use protocol_tests::log_dirs::{extract_to_log_dir, files_below, names_in, utf8};
 use protocol_tests::process::run;
 use protocol_tests::timeouts::keep_default_timeouts;
@@ -21,7 +22,7 @@ use protocol_tests::{Broker, BrokerKind, skip_unless_barnabas, topics};
 const LIMIT: Duration = Duration::from_secs(60);
 
 fn releases_dir() -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("fixtures/releases")
+    tests_dir().join("fixtures/releases")
 }
 
 /// The names of all stored releases.

@@ -3,11 +3,12 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
+use protocol_tests::installation::tests_dir;
 use protocol_tests::log_dirs::{files_below, paths_in};
 
 #[test]
 fn every_file_of_tests_is_a_module_of_its_folder() {
-    let package = Path::new(env!("CARGO_MANIFEST_DIR"));
+    let package = tests_dir();
     let mut files = files_below(&package.join("tests/protocol"));
     files.extend(files_below(&package.join("../src")));
     files.retain(|file| file.extension().is_some_and(|it| it == "rs"));

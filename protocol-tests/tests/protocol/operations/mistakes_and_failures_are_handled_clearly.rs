@@ -1,15 +1,14 @@
 //! What operators see after common mistakes and signals, and built-in tools while a broker is lost.
 
-use std::fs;
-use std::path::Path;
 use std::process::Command;
-use std::thread;
 use std::time::Duration;
+use std::{fs, thread};
 
 use kafka_protocol::messages::FindCoordinatorRequest;
 use nix::sys::signal::Signal;
 use protocol_tests::broker::{binary, free_port, without_kafka_variables};
 use protocol_tests::cluster::{Cluster, QUICK_FAILOVER, Roles};
+use protocol_tests::installation::tests_dir;
 use protocol_tests::log_dirs::utf8;
 use protocol_tests::process::{Output, run};
 use protocol_tests::topics::{BROKER, SET, alter_options, create_request};
@@ -219,7 +218,7 @@ fn a_second_cleaner_thread_needs_more_than_2_mib_of_buffer() {
 
 #[test]
 fn the_image_accepts_stores_that_options_name_directly() {
-    let script = Path::new(env!("CARGO_MANIFEST_DIR"));
+    let script = tests_dir();
     let script = script.join("../docker/rootfs/etc/kafka/docker/configure");
     let configure = |variables: &str| {
         let mut bash = Command::new("bash");

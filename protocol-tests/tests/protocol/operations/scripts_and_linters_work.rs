@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use nix::sys::signal::Signal;
 use protocol_tests::broker::binary;
+use protocol_tests::installation::tests_dir;
 use protocol_tests::ports::free_ports;
 use protocol_tests::process::{Output, RunningProgram, run};
 use protocol_tests::tools::tools_dir;
@@ -55,7 +56,7 @@ impl ScriptsCopy {
         let copy = Self {
             directory: tempfile::tempdir().unwrap(),
         };
-        let source = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
+        let source = tests_dir().join("..");
         let mut cp = Command::new("cp");
         cp.arg("-r");
         cp.args(["scripts", ".ci", "ruff.toml", "eslint.config.js"].map(|name| source.join(name)));
@@ -297,7 +298,7 @@ fn the_shipped_binary_gets_tests_of_every_tier() {
         this.display()
     );
     copy.write_executable("program", &program);
-    let tiers = fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/tiers.txt")).unwrap();
+    let tiers = fs::read_to_string(tests_dir().join("tiers.txt")).unwrap();
     copy.write_executable("protocol-tests/tiers.txt", &tiers);
     copy.write_executable("scripts/static-binary", "#!/bin/sh\necho dist/barnabas\n");
     let output = copy.run("test release shipped").expect_success().text();
@@ -312,7 +313,7 @@ fn the_shipped_binary_gets_tests_of_every_tier() {
 fn the_tools_can_be_listed_without_being_installed() {
     let directory = tempfile::tempdir().unwrap();
     let tools = directory.path().join("tools");
-    let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("../scripts/install-test-tools");
+    let script = tests_dir().join("../scripts/install-test-tools");
     let mut command = Command::new(script);
     command.arg("--list").env("BARNABAS_TEST_TOOLS", &tools);
     let list = run("the script", &mut command, b"", Duration::from_secs(120));
@@ -331,8 +332,7 @@ fn the_cluster_script_runs_three_nodes_and_keeps_their_data() {
     };
     let port = free_ports(6);
     let http_port = free_ports(3);
-    let mut command =
-        Command::new(Path::new(env!("CARGO_MANIFEST_DIR")).join("../scripts/cluster"));
+    let mut command = Command::new(tests_dir().join("../scripts/cluster"));
     command.arg("--binary").arg(binary());
     command.arg("--dir").arg(directory.path());
     command.args(["--port", &port.to_string(), "num.partitions=2"]);
@@ -384,7 +384,7 @@ fn the_cluster_script_runs_three_nodes_and_keeps_their_data() {
 #[test]
 fn kafka_tool_runs_stock_tools_by_their_script_names() {
     let broker = Broker::start();
-    let tool = Path::new(env!("CARGO_MANIFEST_DIR")).join("../scripts/kafka-tool");
+    let tool = tests_dir().join("../scripts/kafka-tool");
     for arguments in [
         ["kafka-topics", "--create", "--topic", "a"],
         ["kafka-topics.sh", "--describe", "--topic", "a"],
@@ -471,7 +471,7 @@ fn an_invalid_file_fails_the_linter_of_its_language() {
 fn a_renewed_certificate_names_a_new_host_and_keeps_the_authority() {
     skip_unless_barnabas!();
     let directory = tempfile::tempdir().unwrap();
-    let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("../scripts/secrets");
+    let script = tests_dir().join("../scripts/secrets");
     let call = |program: &Path, line: &str| {
         let mut command = Command::new(program);
         command.args(line.split(' ')).current_dir(&directory);
@@ -493,8 +493,7 @@ fn a_renewed_certificate_names_a_new_host_and_keeps_the_authority() {
 #[test]
 fn the_training_load_runs_to_its_end() {
     skip_unless_barnabas!();
-    let mut command =
-        Command::new(Path::new(env!("CARGO_MANIFEST_DIR")).join("../scripts/training-load"));
+    let mut command = Command::new(tests_dir().join("../scripts/training-load"));
     command
         .arg(binary())
         .env("TRAINING_PORT", free_ports(9).to_string());

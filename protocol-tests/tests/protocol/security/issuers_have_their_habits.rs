@@ -9,6 +9,7 @@ use std::{fs, thread};
 use kafka_protocol::messages::{SaslAuthenticateRequest, SaslHandshakeRequest};
 use protocol_tests::broker::free_port;
 use protocol_tests::built_in_tools::run_built_in_tool;
+use protocol_tests::installation::tests_dir;
 use protocol_tests::log_dirs::utf8;
 use protocol_tests::metrics::MetricsEndpoint;
 use protocol_tests::wire::{Connection, str_bytes};
@@ -174,11 +175,8 @@ fn a_proxy_for_https_is_asked_for_a_tunnel_and_gets_no_credentials() {
         &keys.url().replace("http", "https"),
     );
     set_bearer_token(&mut broker);
-    let authority = concat!(
-        env!("CARGO_MANIFEST_DIR"),
-        "/../src/common/authentication/tls/testdata/chains/root.pem"
-    );
-    broker.set_env("SSL_CERT_FILE", authority);
+    let authority = tests_dir().join("../src/common/authentication/tls/testdata/chains/root.pem");
+    broker.set_env("SSL_CERT_FILE", authority.to_str().unwrap());
     let properties = format!(
         "-Dhttps.proxyHost=127.0.0.1 -Dhttps.proxyPort={} -Dhttp.nonProxyHosts=",
         proxy.port

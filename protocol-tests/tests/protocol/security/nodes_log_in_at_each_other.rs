@@ -2,7 +2,6 @@
 
 use std::collections::BTreeMap;
 use std::fs;
-use std::path::Path;
 use std::process::Command;
 use std::time::Duration;
 
@@ -10,6 +9,7 @@ use protocol_tests::BrokerKind::{self, ApacheKafka, Barnabas};
 use protocol_tests::broker::{binary, free_port};
 use protocol_tests::built_in_tools::run_built_in_tool;
 use protocol_tests::cluster::{Cluster, Discovery, Roles};
+use protocol_tests::installation::tests_dir;
 use protocol_tests::log_dirs::utf8;
 use protocol_tests::process::run;
 use protocol_tests::skip_unless_barnabas;
@@ -246,7 +246,7 @@ impl Manual {
 
     /// Runs commands, and returns whether all have succeeded, and their output.
     fn shell(&self, commands: &str) -> (bool, String) {
-        let scripts = Path::new(env!("CARGO_MANIFEST_DIR")).join("../scripts/");
+        let scripts = tests_dir().join("../scripts/");
         let commands = commands.replace("scripts/", utf8(&scripts));
         let commands = commands.replace("barnabas ", &format!("{} ", binary().display()));
         let mut shell = Command::new("bash");

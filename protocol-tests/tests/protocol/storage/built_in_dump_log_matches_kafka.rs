@@ -6,7 +6,7 @@
 use std::fs::{self, File};
 use std::io::{BufRead, BufReader, Read};
 use std::os::unix::fs::FileExt;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::process::{Command, Stdio};
 
 use bytes::Bytes;
@@ -15,6 +15,7 @@ use protocol_tests::broker::binary;
 use protocol_tests::built_in_tools::{
     assert_same_output_as_kafkas_tools, assert_same_output_for, run_built_in_tool,
 };
+use protocol_tests::installation::tests_dir;
 use protocol_tests::log_dirs::{
     extract_to_log_dir, files_below, prepare_with_kafka_data, utf8, with_suffix,
 };
@@ -302,9 +303,7 @@ fn options_without_support_are_named() {
 }
 
 fn source_file(name: &str) -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR"))
-        .join("../src")
-        .join(name)
+    tests_dir().join("../src").join(name)
 }
 
 /// A call for each row, with the files of the broker that it selects.

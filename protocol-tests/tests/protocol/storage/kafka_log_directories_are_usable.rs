@@ -1,5 +1,6 @@
 //! Apache Kafka 4.1.2 and Barnabas alternate on the same log directory and serve all of its data.
 
+use protocol_tests::installation::tests_dir;
 use protocol_tests::log_dirs::{paths_in, prepare_with_kafka_data, with_suffix};
 use protocol_tests::stock::StockTools;
 use protocol_tests::tools::run_python_script;
@@ -30,10 +31,7 @@ const SETTINGS: &[(&str, &str)] = &[
 
 fn check_alternating_brokers(directory: &str) {
     skip_unless_barnabas!();
-    let known = format!(
-        "{}/fixtures/{directory}.json.gz",
-        env!("CARGO_MANIFEST_DIR")
-    );
+    let known = format!("{}/fixtures/{directory}.json.gz", tests_dir().display());
     let check = |broker: &Broker, appended: &[&str]| {
         let arguments = [&["check", &known], appended].concat();
         run_python_script("kafka_folder.py", broker, &arguments);

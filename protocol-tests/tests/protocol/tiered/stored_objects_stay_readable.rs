@@ -1,7 +1,6 @@
 //! A log directory and its store, as the first release with tiered storage has left them in a crash.
 
-use std::path::Path;
-
+use protocol_tests::installation::tests_dir;
 use protocol_tests::log_dirs::{extract, extract_to_log_dir};
 use protocol_tests::wire::Connection;
 use protocol_tests::{Broker, skip_unless_barnabas};
@@ -13,7 +12,7 @@ use super::store::Store;
 #[test]
 fn the_records_are_read_and_the_log_goes_on() {
     skip_unless_barnabas!();
-    let samples = Path::new(env!("CARGO_MANIFEST_DIR")).join("fixtures/tiered");
+    let samples = tests_dir().join("fixtures/tiered");
     let store = Store::new();
     extract(&samples.join("store.tar.gz"), &store.path());
     let mut node = Broker::prepare(&store.options(&[]));

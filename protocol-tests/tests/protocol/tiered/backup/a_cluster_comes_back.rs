@@ -1,7 +1,6 @@
 //! `barnabas restore` after the loss of all disks.
 
 use std::fs;
-use std::path::Path;
 use std::process::Command;
 
 use kafka_protocol::messages::DescribeUserScramCredentialsRequest;
@@ -10,6 +9,7 @@ use protocol_tests::acls::{self, ALLOW_EVERYONE, AUTHORIZER, acl};
 use protocol_tests::broker::{BrokerKind, binary, free_port};
 use protocol_tests::cluster::{Cluster, Roles};
 use protocol_tests::console::Console;
+use protocol_tests::installation::tests_dir;
 use protocol_tests::log_dirs::{extract, files_below};
 use protocol_tests::metrics::MetricsEndpoint;
 use protocol_tests::process::{RunningProgram, run};
@@ -353,7 +353,7 @@ fn a_backup_of_the_first_format_is_restored_and_continued() {
     skip_unless_barnabas!();
     let site = Site::new();
     extract(
-        &Path::new(env!("CARGO_MANIFEST_DIR")).join("fixtures/tiered/backup.tar.gz"),
+        &tests_dir().join("fixtures/tiered/backup.tar.gz"),
         &site.store.path(),
     );
     let mut node = site.prepare(&[]);
