@@ -8,12 +8,11 @@ use std::time::Duration;
 use nix::sys::signal::Signal;
 use tempfile::TempDir;
 
-use crate::bench::measure;
 use crate::effect::{Endpoint, RunningNodes, wait_for_kafka_broker};
 use crate::failure::{set_up, set_up_unless};
 use crate::features::raise_to_selected_levels;
-use crate::log_dirs::paths_in;
-use crate::log_dirs::utf8;
+use crate::log_dirs::{paths_in, utf8};
+use crate::measure;
 pub use crate::ports::free_port;
 use crate::process::{RunningProgram, last_lines};
 use crate::tools::tool_class;

@@ -89,12 +89,12 @@ fn report_panic(line: &str) {
 }
 
 /// Whether the output of a test has a line of [`report_panics`].
-pub(crate) fn has_program_panicked(output: &str) -> bool {
+pub fn has_program_panicked(output: &str) -> bool {
     output.contains(PROGRAM_PANIC)
 }
 
 /// Whether each panic in the output of a failed test is a time limit or a failed set-up.
-pub(crate) fn may_run_again(output: &str) -> bool {
+pub fn may_run_again(output: &str) -> bool {
     // A thread that joins a failed one panics with one of these messages.
     let is_consequence = |it: &str| it == "a scoped thread panicked" || it.ends_with("Any { .. }");
     let is_marked = |it: &str| it.starts_with(TIME_LIMIT) || it.starts_with(SET_UP);

@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 
 /// The variable with a directory that lasts for one run of `scripts/test`.
-pub(crate) const RUN_DIRECTORY: &str = "PROTOCOL_TESTS_RUN_DIRECTORY";
+pub const RUN_DIRECTORY: &str = "PROTOCOL_TESTS_RUN_DIRECTORY";
 
 /// The directory `protocol-tests` of the repository.
 pub fn tests_dir() -> &'static Path {

@@ -11,7 +11,7 @@ use crate::random::{SeededRandom, clock_nanos};
 use crate::wait::pause;
 
 /// The runner sets this variable if the programs that run beside a test are to be paused.
-pub(crate) const PAUSES: &str = "PROTOCOL_TESTS_PAUSES";
+pub const PAUSES: &str = "PROTOCOL_TESTS_PAUSES";
 
 const RUN_MS_MAX: usize = 500;
 const SHORT_PAUSE_MS_MAX: usize = 200;
@@ -20,7 +20,7 @@ const PAUSES_PER_LONG_PAUSE: usize = 20;
 
 /// Sends the signals of a test and those of pauses, so that no pause resumes a frozen process.
 #[derive(Clone)]
-pub(crate) struct Signals {
+pub struct Signals {
     pid: Pid,
     state: Arc<Mutex<State>>,
 }
@@ -34,12 +34,12 @@ enum State {
 }
 
 impl Signals {
-    pub(crate) fn new(pid: Pid) -> Self {
+    pub fn new(pid: Pid) -> Self {
         let state = Arc::new(Mutex::new(State::Running));
         Self { pid, state }
     }
 
-    pub(crate) fn send(&self, signal: Signal) {
+    pub fn send(&self, signal: Signal) {
         let mut state = self.state.lock().expect("no holder panics");
         match signal {
             _ if *state == State::Ended => return,
@@ -52,12 +52,12 @@ impl Signals {
     }
 
     /// Ends all signals, because another process may get the pid.
-    pub(crate) fn mark_ended(&self) {
+    pub fn mark_ended(&self) {
         *self.state.lock().expect("no holder panics") = State::Ended;
     }
 
     /// Pauses the process again and again until it has ended.
-    pub(crate) fn start_pauses(&self) {
+    pub fn start_pauses(&self) {
         let signals = self.clone();
         let mut random = SeededRandom::from_seed(clock_nanos());
         thread::spawn(move || {

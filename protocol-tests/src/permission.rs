@@ -3,7 +3,7 @@
 use std::path::Path;
 
 /// The runner sets this variable in the first tier, which needs nothing but Rust.
-pub(crate) const NO_FOREIGN_PROGRAMS: &str = "PROTOCOL_TESTS_NO_FOREIGN_PROGRAMS";
+pub const NO_FOREIGN_PROGRAMS: &str = "PROTOCOL_TESTS_NO_FOREIGN_PROGRAMS";
 
 /// The runner sets this variable for a test that has no core of its own.
 pub(crate) const NO_CORE: &str = "PROTOCOL_TESTS_NO_CORE";

@@ -14,7 +14,7 @@ use crate::pauses::{PAUSES, Signals};
 use crate::permission::require_program;
 
 /// The time limit of a client or a tool that runs to its end.
-pub(crate) const TOOL_LIMIT: Duration = Duration::from_secs(240);
+pub const TOOL_LIMIT: Duration = Duration::from_secs(240);
 
 /// A program that runs beside the test and is killed when dropped. Tests can wait for its output.
 pub struct RunningProgram {

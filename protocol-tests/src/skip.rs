@@ -10,12 +10,12 @@ pub fn skip(reason: &str) {
     let _ = std::io::stderr().write_all(message(reason).as_bytes());
 }
 
-pub(crate) fn message(reason: &str) -> String {
+pub fn message(reason: &str) -> String {
     format!("{MARKER}{}\n", reason.trim().replace('\n', " "))
 }
 
 /// Returns the reason if the test with this output was skipped.
-pub(crate) fn reason_in(output: &str) -> Option<String> {
+pub fn reason_in(output: &str) -> Option<String> {
     let (_, rest) = output.split_once(MARKER)?;
     rest.lines().next().map(str::to_owned)
 }

@@ -2,21 +2,16 @@
 //! responses, so that its CPU time stays far below the broker's.
 //!
 //! `produce` keeps a constant number of requests in flight, `paced` sends at fixed times, `consume`
-//! discards what it fetches, and `control` is a minimal broker for comparison.
-//! `partitions` writes to many partitions in each request, `sessions` reads several,
-//! `share` consumes in a share group, `orders` runs stock clients, and `stream` is a connection with or without TLS.
+//! discards what it fetches, `share` consumes in a share group, `orders` runs stock clients, and
+//! `stream` is a connection with or without TLS.
 
 pub mod batch;
 pub mod commits;
 pub mod consume;
-pub mod control;
 pub mod frames;
-pub mod idle;
 pub mod orders;
 pub mod paced;
-pub mod partitions;
 pub mod produce;
-pub mod sessions;
 pub mod share;
 pub mod stream;
 pub mod tail;

@@ -6,8 +6,8 @@ use super::applications::start_churn;
 use super::services::check_monitoring;
 use super::{Opening, Shop, Step};
 use crate::Broker;
-use crate::bench::measure::open_file_count;
 use crate::log_dirs::{files_below, utf8};
+use crate::measure::open_file_count;
 use crate::wait::pause;
 
 /// All that a job leaves behind expires within two minutes.

@@ -9,9 +9,9 @@ use kafka_protocol::messages::{
 };
 use kafka_protocol::records::Record;
 use nix::sys::signal::Signal;
-use protocol_tests::bench::measure::count_system_calls;
 use protocol_tests::cluster::Cluster;
 use protocol_tests::log_dirs::{compacted_up_to, paths_in, utf8, with_suffix};
+use protocol_tests::measure::count_system_calls;
 use protocol_tests::replicas::PATIENT;
 use protocol_tests::timeouts::SHORT_SESSION;
 use protocol_tests::tools::{run_tool, start_stock_tool};

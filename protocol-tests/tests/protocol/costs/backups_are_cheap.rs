@@ -4,11 +4,10 @@ use std::fs;
 use std::process::Command;
 use std::time::{Duration, Instant};
 
-use protocol_tests::bench::measure::{prefault, working_cpu_time};
-use protocol_tests::bench::statistics::median;
 use protocol_tests::broker::{BACKUP_KEY_FILE, binary, without_kafka_variables};
 use protocol_tests::cluster::{Cluster, Roles};
 use protocol_tests::load::orders::{Library, Orders, TOPIC};
+use protocol_tests::measure::{median, prefault, working_cpu_time};
 use protocol_tests::memory_limit::MemoryLimit;
 use protocol_tests::minio::{self, Minio};
 use protocol_tests::process::run;

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::fs;
 
-use protocol_tests::bench::measure::trace_system_calls;
+use protocol_tests::measure::trace_system_calls;
 use protocol_tests::text::{assert_same_bytes, difficult_text};
 use protocol_tests::tools::{kcat, read_with_kcat};
 use protocol_tests::{Broker, SeededRandom};

@@ -5,8 +5,8 @@ use std::process::Command;
 use std::time::{Duration, Instant};
 
 use nix::sys::signal::Signal;
-use protocol_tests::bench::measure::median_time;
 use protocol_tests::broker::{binary, without_kafka_variables};
+use protocol_tests::measure::median_time;
 use protocol_tests::process::RunningProgram;
 use protocol_tests::skip_unless_barnabas;
 use protocol_tests::wire::Connection;

@@ -3,7 +3,7 @@
 use std::thread;
 use std::time::{Duration, Instant};
 
-use protocol_tests::bench::measure::{allow_many_files, count_system_calls};
+use protocol_tests::measure::{allow_many_files, count_system_calls};
 use protocol_tests::wait::pause;
 use protocol_tests::wire::Connection;
 use protocol_tests::{Broker, skip_unless_barnabas};

@@ -1,6 +1,6 @@
 //! The memory that idle connections use in the broker.
 
-use protocol_tests::bench::measure::allow_many_files;
+use protocol_tests::measure::allow_many_files;
 use protocol_tests::wire::Connection;
 use protocol_tests::{Broker, BrokerKind};
 

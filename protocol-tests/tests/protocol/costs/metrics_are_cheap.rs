@@ -4,8 +4,8 @@ use std::cell::Cell;
 use std::time::{Duration, Instant};
 
 use kafka_protocol::messages::{CreateTopicsRequest, DeleteGroupsRequest, DeleteTopicsRequest};
-use protocol_tests::bench::measure::count_system_calls;
 use protocol_tests::callgrind::{cost_of_produce, count_warm_run};
+use protocol_tests::measure::count_system_calls;
 use protocol_tests::metrics::{MetricsEndpoint, commit};
 use protocol_tests::wait::{pause, wait_until};
 use protocol_tests::wire::{self, Connection, group_id, topic_name};

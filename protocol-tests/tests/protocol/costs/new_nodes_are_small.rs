@@ -1,6 +1,6 @@
 //! The memory of a node that has just started.
 
-use protocol_tests::bench::measure::resident_bytes;
+use protocol_tests::measure::resident_bytes;
 use protocol_tests::{Broker, skip_unless_barnabas};
 
 /// The resident memory has no limit: most of it is code, which the kernel can drop at any time.

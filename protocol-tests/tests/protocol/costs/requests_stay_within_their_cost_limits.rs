@@ -1,11 +1,9 @@
 //! Limits for the system calls, copied bytes, instructions and allocations of a request, which do
 //! not depend on other load on the machine.
 
-use std::io;
-use std::thread;
 use std::time::{Duration, Instant};
+use std::{io, thread};
 
-use protocol_tests::bench::measure::{count_system_calls, trace_system_calls};
 use protocol_tests::callgrind::{count_second_run, start_under_callgrind, stop_and_read_counts};
 use protocol_tests::cluster::{Cluster, Roles};
 use protocol_tests::load::batch::Batch;
@@ -16,6 +14,7 @@ use protocol_tests::load::paced::PacedLoad;
 use protocol_tests::load::produce::{self, ProduceLoad};
 use protocol_tests::load::share::{self, ShareLoad};
 use protocol_tests::load::stream::tls_config;
+use protocol_tests::measure::{count_system_calls, trace_system_calls};
 use protocol_tests::share::{QUICK_GROUPS, set_start_offset};
 use protocol_tests::wait::pause;
 use protocol_tests::wire::{self, Connection};

@@ -4,7 +4,6 @@ use std::collections::BTreeSet;
 use std::path::Path;
 
 use kafka_protocol::messages::{EndTxnRequest, ListGroupsRequest, ListTransactionsRequest};
-use protocol_tests::bench::measure;
 use protocol_tests::dev::DevCluster;
 use protocol_tests::log_dirs::utf8;
 use protocol_tests::tools::start_python_script_at;
@@ -12,7 +11,7 @@ use protocol_tests::transactions::{
     self, GROUP, TRANSACTION, TransactionVersion, TransactionalProducer,
 };
 use protocol_tests::wait::{LIMIT, wait_until};
-use protocol_tests::{metrics, skip_unless_barnabas, wire};
+use protocol_tests::{measure, metrics, skip_unless_barnabas, wire};
 
 const UNKNOWN_TOPIC_OR_PARTITION: i16 = 3;
 const INVALID_PRODUCER_ID_MAPPING: i16 = 49;

@@ -2,9 +2,9 @@
 
 use std::time::{Duration, Instant};
 
-use protocol_tests::bench::measure::median_time;
 use protocol_tests::dev::DevCluster;
 use protocol_tests::log_dirs::utf8;
+use protocol_tests::measure::median_time;
 use protocol_tests::{skip_unless_barnabas, wire};
 
 use super::nodes_stop_and_start::create_topic;

@@ -4,12 +4,12 @@ use std::collections::BTreeSet;
 use std::fs;
 
 use kafka_protocol::messages::{DeleteGroupsRequest, ListGroupsRequest, MetadataRequest};
-use protocol_tests::bench::measure::open_file_count;
 use protocol_tests::load::batch::Batch;
 use protocol_tests::load::frames::TopicIdPartition;
 use protocol_tests::load::produce::{self, ProduceLoad};
 use protocol_tests::load::share::{self, ShareLoad};
 use protocol_tests::log_dirs::{names_in, paths_in, with_suffix};
+use protocol_tests::measure::open_file_count;
 use protocol_tests::metrics::{MetricsEndpoint, commit};
 use protocol_tests::share::{
     ACCEPT, Member, QUICK_GROUPS, QUICK_PRUNING, STATE_TOPIC, Session, set_group_options,

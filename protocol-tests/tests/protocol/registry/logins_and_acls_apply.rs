@@ -4,17 +4,16 @@ use std::process::Command;
 
 use kafka_protocol::messages::AlterUserScramCredentialsRequest;
 use kafka_protocol::messages::alter_user_scram_credentials_request::ScramCredentialDeletion;
-use serde_json::{Value, json};
-
 use protocol_tests::acls::{self, AUTHORIZER, acl};
-use protocol_tests::bench::measure::cpu_time;
 use protocol_tests::broker::{Broker, free_port};
+use protocol_tests::measure::cpu_time;
 use protocol_tests::process::run;
 use protocol_tests::registry::Registry;
 use protocol_tests::skip_unless_barnabas;
 use protocol_tests::users::create_user;
 use protocol_tests::wait::LIMIT;
 use protocol_tests::wire::{Connection, str_bytes};
+use serde_json::{Value, json};
 
 const NONE: &Value = &Value::Null;
 

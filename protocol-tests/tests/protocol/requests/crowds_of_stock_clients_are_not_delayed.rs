@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use protocol_tests::bench::measure::allow_many_files;
 use protocol_tests::log_dirs::{files_below, with_suffix};
+use protocol_tests::measure::allow_many_files;
 use protocol_tests::memory_limit::MemoryLimit;
 use protocol_tests::slow_disk::HeldCalls;
 use protocol_tests::tools::{run_python_script, start_python_script};

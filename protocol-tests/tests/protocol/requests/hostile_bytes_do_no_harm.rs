@@ -12,7 +12,7 @@ use kafka_protocol::messages::{
     FindCoordinatorRequest, OffsetCommitRequest, OffsetFetchRequest, SyncGroupRequest,
 };
 use kafka_protocol::protocol::{Request, StrBytes};
-use protocol_tests::bench::measure::peak_resident_bytes;
+use protocol_tests::measure::peak_resident_bytes;
 use protocol_tests::tools::{kcat, kcat_with_input};
 use protocol_tests::wire::{
     Connection, create_topics, fetch, frame, frame_of_client, group_id, list_offsets, metadata,

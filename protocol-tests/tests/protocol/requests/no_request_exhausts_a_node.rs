@@ -16,8 +16,8 @@ use kafka_protocol::messages::{
 use kafka_protocol::protocol::Request;
 use nix::sys::signal::Signal;
 use protocol_tests::acls::{self, acl};
-use protocol_tests::bench::measure::cpu_time;
 use protocol_tests::cluster::{Cluster, Roles, create_request_on};
+use protocol_tests::measure::cpu_time;
 use protocol_tests::memory_limit::MemoryLimit;
 use protocol_tests::metrics::commit;
 use protocol_tests::quotas::set_quota;

@@ -9,7 +9,7 @@ use std::net::TcpStream;
 use std::process::Command;
 use std::time::Duration;
 
-use protocol_tests::bench::measure::allow_many_files;
+use protocol_tests::measure::allow_many_files;
 use protocol_tests::process::{Output, RunningProgram, run};
 use protocol_tests::tools::{kcat, kcat_with_input};
 use protocol_tests::wire::{Connection, api_versions, frame};

@@ -7,8 +7,8 @@ use std::thread;
 
 use bytes::Bytes;
 use kafka_protocol::records::Record;
-use protocol_tests::bench::measure::{bytes_read, trace_system_calls};
 use protocol_tests::log_dirs::{checkpoint_offset, compacted_up_to};
+use protocol_tests::measure::{bytes_read, trace_system_calls};
 use protocol_tests::wire::{self, Connection};
 use protocol_tests::{Broker, SeededRandom, skip_unless_barnabas, topics};
 
