@@ -282,22 +282,6 @@ fn reassignments_and_elections_with_a_single_broker_match_kafka() {
     assert_eq!(rows, [("moved-0".to_owned(), 0)]);
 }
 
-#[test]
-fn producers_are_not_delayed_by_large_metadata_responses() {
-    // Regression test for confluentinc/confluent-kafka-python #82.
-    skip_unless_barnabas!();
-    const PARTITIONS: usize = 1_000;
-    let broker = Broker::start();
-    let mut connection = Connection::open(&broker);
-    for topics in numbered_names("many", 2_000).chunks(500) {
-        create_named_topics(&mut connection, topics);
-    }
-    connection.create_topic("wide", i32::try_from(PARTITIONS).unwrap());
-    // A stall of the machine spoils one attempt, a broker that neglects producers spoils all.
-    let mut attempts = (0..5).map(|_| slowest_produce_beside_metadata_requests(&broker));
-    assert!(attempts.any(|slowest| slowest < Duration::from_secs(2)));
-}
-
 fn slowest_produce_beside_metadata_requests(broker: &Broker) -> Duration {
     let mut connection = Connection::open(broker);
     let all = MetadataRequest::default().with_topics(None);
@@ -331,42 +315,68 @@ fn slowest_produce_beside_metadata_requests(broker: &Broker) -> Duration {
     slowest
 }
 
-#[test]
-fn an_ipv6_wildcard_listener_accepts_ipv4_and_ipv6() {
-    // Regression test for confluentinc/librdkafka #437.
-    let mut broker = Broker::prepare(&[]);
-    let port = broker.port();
-    let controller = broker.controller_port();
-    let listeners = format!("PLAINTEXT://[::]:{port},CONTROLLER://127.0.0.1:{controller}");
-    broker.use_kafka_settings();
-    broker.set_option("listeners", &listeners);
-    broker.set_option("advertised.listeners", &format!("PLAINTEXT://[::1]:{port}"));
-    broker.restart();
-    for address in ["127.0.0.1", "::1"] {
-        let mut connection = Connection::open_to_address(address, port);
-        let all = MetadataRequest::default().with_topics(Some(Vec::new()));
-        let response = connection.call(12, &all);
-        let row = &response.brokers[0];
-        // An IPv6 address is advertised without brackets.
-        assert_eq!((row.host.as_str(), row.port), ("::1", i32::from(port)));
-        let name = format!("by-{}", if address == "::1" { 6 } else { 4 });
-        connection.create_topic_with_leaders(&name, 1);
-        assert_eq!(connection.produce(&name, -1, &[b"x"]), 0);
+#[cfg(feature = "later-tiers")]
+mod second {
+    use super::*;
+
+    #[test]
+    fn an_ipv6_wildcard_listener_accepts_ipv4_and_ipv6() {
+        // Regression test for confluentinc/librdkafka #437.
+        let mut broker = Broker::prepare(&[]);
+        let port = broker.port();
+        let controller = broker.controller_port();
+        let listeners = format!("PLAINTEXT://[::]:{port},CONTROLLER://127.0.0.1:{controller}");
+        broker.use_kafka_settings();
+        broker.set_option("listeners", &listeners);
+        broker.set_option("advertised.listeners", &format!("PLAINTEXT://[::1]:{port}"));
+        broker.restart();
+        for address in ["127.0.0.1", "::1"] {
+            let mut connection = Connection::open_to_address(address, port);
+            let all = MetadataRequest::default().with_topics(Some(Vec::new()));
+            let response = connection.call(12, &all);
+            let row = &response.brokers[0];
+            // An IPv6 address is advertised without brackets.
+            assert_eq!((row.host.as_str(), row.port), ("::1", i32::from(port)));
+            let name = format!("by-{}", if address == "::1" { 6 } else { 4 });
+            connection.create_topic_with_leaders(&name, 1);
+            assert_eq!(connection.produce(&name, -1, &[b"x"]), 0);
+        }
+    }
+
+    #[test]
+    fn without_advertised_listeners_clients_get_the_ip_address_they_connected_to() {
+        // Regression test for confluentinc/librdkafka #437.
+        skip_unless_barnabas!();
+        let mut broker = Broker::prepare(&[]);
+        let port = broker.port();
+        broker.set_option("listeners", &format!("PLAINTEXT://[::]:{port}"));
+        broker.restart();
+        for address in ["127.0.0.1", "::1"] {
+            let mut connection = Connection::open_to_address(address, port);
+            let all = MetadataRequest::default().with_topics(Some(Vec::new()));
+            let row = connection.call(12, &all).brokers[0].clone();
+            assert_eq!((row.host.as_str(), row.port), (address, i32::from(port)));
+        }
     }
 }
 
-#[test]
-fn without_advertised_listeners_clients_get_the_ip_address_they_connected_to() {
-    // Regression test for confluentinc/librdkafka #437.
-    skip_unless_barnabas!();
-    let mut broker = Broker::prepare(&[]);
-    let port = broker.port();
-    broker.set_option("listeners", &format!("PLAINTEXT://[::]:{port}"));
-    broker.restart();
-    for address in ["127.0.0.1", "::1"] {
-        let mut connection = Connection::open_to_address(address, port);
-        let all = MetadataRequest::default().with_topics(Some(Vec::new()));
-        let row = connection.call(12, &all).brokers[0].clone();
-        assert_eq!((row.host.as_str(), row.port), (address, i32::from(port)));
+#[cfg(feature = "later-tiers")]
+mod release_alone {
+    use super::*;
+
+    #[test]
+    fn producers_are_not_delayed_by_large_metadata_responses() {
+        // Regression test for confluentinc/confluent-kafka-python #82.
+        skip_unless_barnabas!();
+        const PARTITIONS: usize = 1_000;
+        let broker = Broker::start();
+        let mut connection = Connection::open(&broker);
+        for topics in numbered_names("many", 2_000).chunks(500) {
+            create_named_topics(&mut connection, topics);
+        }
+        connection.create_topic("wide", i32::try_from(PARTITIONS).unwrap());
+        // A stall of the machine spoils one attempt, a broker that neglects producers spoils all.
+        let mut attempts = (0..5).map(|_| slowest_produce_beside_metadata_requests(&broker));
+        assert!(attempts.any(|slowest| slowest < Duration::from_secs(2)));
     }
 }

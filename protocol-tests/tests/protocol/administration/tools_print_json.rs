@@ -211,43 +211,49 @@ fn a_failure_or_an_action_without_a_document_prints_only_an_error() {
     );
 }
 
-#[test]
-fn a_terminal_gets_escapes_and_a_pipe_gets_the_names() {
-    skip_unless_barnabas!();
-    let (broker, mut client) = start();
-    let name = "a\u{1b}[2J\nb";
-    let escaped = r"a\u{1b}[2J\nb";
-    commit(&mut client, name, "t", 1);
-    TransactionalProducer::init(&mut client, name, TransactionVersion::V1);
-    acls::create(&mut client, [acl(&format!("Allow Read Topic {name}"))]);
-    for line in [
-        "groups --list",
-        "consumer-groups --list",
-        "consumer-groups --describe --all-groups",
-        "configs --describe --entity-type groups",
-        "transactions list",
-        "acls --list",
-        &format!("kafka-share-groups --describe --group {name}"),
-        &format!("share-groups --describe --group {name}"),
-    ] {
-        let piped = run(&broker, line);
-        let piped = if piped.status == "0" {
-            piped.stdout
-        } else {
-            piped.stderr
-        };
-        assert!(piped.contains(name), "{line}");
-        let binary = binary();
-        let words = words(&broker, line);
-        let command = [utf8(&binary)]
-            .into_iter()
-            .chain(words.iter().map(String::as_str));
-        let shown = run_python_script("names_in_a_terminal.py", &broker, &Vec::from_iter(command));
-        assert!(shown.contains(escaped), "{line}: {shown:?}");
-        assert_eq!(
-            shown.matches(escaped).count(),
-            shown.matches("[2J").count(),
-            "{shown:?}"
-        );
+#[cfg(feature = "later-tiers")]
+mod second {
+    use super::*;
+
+    #[test]
+    fn a_terminal_gets_escapes_and_a_pipe_gets_the_names() {
+        skip_unless_barnabas!();
+        let (broker, mut client) = start();
+        let name = "a\u{1b}[2J\nb";
+        let escaped = r"a\u{1b}[2J\nb";
+        commit(&mut client, name, "t", 1);
+        TransactionalProducer::init(&mut client, name, TransactionVersion::V1);
+        acls::create(&mut client, [acl(&format!("Allow Read Topic {name}"))]);
+        for line in [
+            "groups --list",
+            "consumer-groups --list",
+            "consumer-groups --describe --all-groups",
+            "configs --describe --entity-type groups",
+            "transactions list",
+            "acls --list",
+            &format!("kafka-share-groups --describe --group {name}"),
+            &format!("share-groups --describe --group {name}"),
+        ] {
+            let piped = run(&broker, line);
+            let piped = if piped.status == "0" {
+                piped.stdout
+            } else {
+                piped.stderr
+            };
+            assert!(piped.contains(name), "{line}");
+            let binary = binary();
+            let words = words(&broker, line);
+            let command = [utf8(&binary)]
+                .into_iter()
+                .chain(words.iter().map(String::as_str));
+            let shown =
+                run_python_script("names_in_a_terminal.py", &broker, &Vec::from_iter(command));
+            assert!(shown.contains(escaped), "{line}: {shown:?}");
+            assert_eq!(
+                shown.matches(escaped).count(),
+                shown.matches("[2J").count(),
+                "{shown:?}"
+            );
+        }
     }
 }

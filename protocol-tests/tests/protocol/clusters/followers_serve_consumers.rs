@@ -175,43 +175,6 @@ fn a_follower_withholds_open_transactions_and_lists_aborted_ones() {
 }
 
 #[test]
-fn a_follower_applies_quotas_and_acls_and_uses_sendfile() {
-    let nodes = [Roles::Both, Roles::Broker].map(|roles| (BrokerKind::from_env(), roles));
-    let mut cluster = acls::prepare_cluster(&nodes, &[PATIENT, &[RACK_AWARE]].concat());
-    cluster.start_in_racks(&RACKS[..2]);
-    cluster.create_topic_on("t", &[&[1, 2]], &[]);
-    cluster.write("t", &[&"x".repeat(500_000)]);
-    let follower = cluster.node(2);
-    let request = fetch_in_rack("t", 0, "b");
-    cluster.wait_for_fetch(2, &request, |row| row.high_watermark == 1);
-
-    let pid = follower.process().pid();
-    let traced = ["-y", "-e", "trace=sendfile"];
-    let read = || Ok(cluster.fetch_from(2, &request));
-    let (trace, row) = trace_system_calls(pid, follower.directory(), &traced, read).unwrap();
-    assert_eq!(values(&row)[0].len(), 500_000);
-    assert!(trace.contains("/t-0/00000000000000000000.log"), "{trace}");
-
-    set_quota(
-        follower,
-        &[("client-id", Some("slow"))],
-        "consumer_byte_rate",
-        Some(1000.0),
-    );
-    cluster.wait_until("the follower throttles the consumer", || {
-        let response = cluster.connect(2).call_as_client("slow", 12, &request);
-        response.throttle_time_ms > 0 && response.responses.is_empty()
-    });
-
-    acls::create(&mut cluster.connect(1), [acls::acl("Deny Read Topic t")]);
-    for id in [1, 2] {
-        let row = cluster.wait_for_fetch(id, &request, |row| row.error_code != 0);
-        assert_eq!(row.error_code, TOPIC_AUTHORIZATION_FAILED);
-        assert_eq!(row.preferred_read_replica.0, -1);
-    }
-}
-
-#[test]
 fn followers_get_the_high_watermark_at_once_only_from_a_leader_with_a_selector() {
     // A follower of Apache Kafka always waits for the end of its fetch.
     skip_unless_barnabas!();
@@ -238,65 +201,112 @@ fn followers_get_the_high_watermark_at_once_only_from_a_leader_with_a_selector()
 }
 
 #[test]
-fn a_follower_that_is_cut_off_from_all_nodes_refers_consumers_to_the_leader() {
-    // A follower of Apache Kafka continues with empty responses.
-    skip_unless_barnabas!();
-    let options = [PATIENT, &[RACK_AWARE, ("replica.lag.time.max.ms", "2000")]].concat();
-    let mut cluster = Cluster::prepare_three_brokers(&options);
-    cluster.use_links();
-    let to_leader = cluster.replicate_through_link(1);
-    cluster.start_in_racks(RACKS);
-    cluster.create_topic_on("t", &[&[1, 2]], &[]);
-    cluster.write("t", &["first"]);
-    let in_b = |offset| fetch_in_rack("t", offset, "b");
-    cluster.wait_for_fetch(2, &in_b(0), |row| row.high_watermark == 1);
-
-    // An idle follower keeps its consumers beyond the time of a lag.
-    let idle = in_b(1).with_max_wait_ms(3000);
-    cluster.wait_for_fetch(2, &idle, |row| row.error_code == 0);
-
-    cluster.link(2, 4).cut();
-    to_leader.cut();
-    let row = cluster.wait_for_fetch(2, &in_b(1), |row| row.error_code != 0);
-    assert_eq!(
-        (row.error_code, row.preferred_read_replica.0),
-        (NOT_LEADER_OR_FOLLOWER, 1)
-    );
-    assert_eq!(values(&cluster.fetch_from(2, &in_b(0))), ["first"]);
-    cluster.wait_for_fetch(1, &in_b(1), |row| row.preferred_read_replica.0 == -1);
-
-    to_leader.restore();
-    cluster.link(2, 4).restore();
-    cluster.wait_for_fetch(1, &in_b(1), |row| row.preferred_read_replica.0 == 2);
-    cluster.wait_for_fetch(2, &in_b(1), |row| row.error_code == 0);
-}
-
-#[test]
-fn brokers_of_barnabas_and_apache_kafka_direct_consumers_to_each_other() {
-    skip_unless_barnabas!();
-    let nodes = [(Barnabas, Roles::Both), (ApacheKafka, Roles::Broker)];
-    let mut cluster = Cluster::prepare(&nodes, &[PATIENT, &[RACK_AWARE]].concat());
-    cluster.start_in_racks(&RACKS[..2]);
-    for (topic, leader, follower, rack) in [("ours", 1, 2, "b"), ("theirs", 2, 1, "a")] {
-        cluster.create_topic_on(topic, &[&[leader, follower]], &[]);
-        cluster.write(topic, &[topic]);
-        let row = cluster.fetch_from(leader, &fetch_in_rack(topic, 0, rack));
-        assert_eq!(row.preferred_read_replica.0, follower);
-        // The leader returns no records to this consumer.
-        let arguments = format!(
-            "--bootstrap-server {} --topic {topic} --partition 0 --offset 0 --max-messages 1 \
-             --consumer-property client.rack={rack}",
-            cluster.bootstrap()
-        );
-        let arguments: Vec<_> = arguments.split(' ').collect();
-        let output = run_built_in_tool("console-consumer", &arguments, b"");
-        assert_eq!(output.stdout, format!("{topic}\n"));
-    }
-}
-
-#[test]
 fn a_selector_of_ones_own_causes_a_warning() {
     protocol_tests::skip_unless_barnabas!();
     let broker = Broker::start_with(&[(RACK_AWARE.0, "com.example.Nearest")]);
     broker.wait_for_log("com.example.Nearest is a Java class");
+}
+
+#[cfg(feature = "later-tiers")]
+mod second {
+    use super::*;
+
+    #[test]
+    fn a_follower_applies_quotas_and_acls_and_uses_sendfile() {
+        let nodes = [Roles::Both, Roles::Broker].map(|roles| (BrokerKind::from_env(), roles));
+        let mut cluster = acls::prepare_cluster(&nodes, &[PATIENT, &[RACK_AWARE]].concat());
+        cluster.start_in_racks(&RACKS[..2]);
+        cluster.create_topic_on("t", &[&[1, 2]], &[]);
+        cluster.write("t", &[&"x".repeat(500_000)]);
+        let follower = cluster.node(2);
+        let request = fetch_in_rack("t", 0, "b");
+        cluster.wait_for_fetch(2, &request, |row| row.high_watermark == 1);
+
+        let pid = follower.process().pid();
+        let traced = ["-y", "-e", "trace=sendfile"];
+        let read = || Ok(cluster.fetch_from(2, &request));
+        let (trace, row) = trace_system_calls(pid, follower.directory(), &traced, read).unwrap();
+        assert_eq!(values(&row)[0].len(), 500_000);
+        assert!(trace.contains("/t-0/00000000000000000000.log"), "{trace}");
+
+        set_quota(
+            follower,
+            &[("client-id", Some("slow"))],
+            "consumer_byte_rate",
+            Some(1000.0),
+        );
+        cluster.wait_until("the follower throttles the consumer", || {
+            let response = cluster.connect(2).call_as_client("slow", 12, &request);
+            response.throttle_time_ms > 0 && response.responses.is_empty()
+        });
+
+        acls::create(&mut cluster.connect(1), [acls::acl("Deny Read Topic t")]);
+        for id in [1, 2] {
+            let row = cluster.wait_for_fetch(id, &request, |row| row.error_code != 0);
+            assert_eq!(row.error_code, TOPIC_AUTHORIZATION_FAILED);
+            assert_eq!(row.preferred_read_replica.0, -1);
+        }
+    }
+
+    #[test]
+    fn a_follower_that_is_cut_off_from_all_nodes_refers_consumers_to_the_leader() {
+        // A follower of Apache Kafka continues with empty responses.
+        skip_unless_barnabas!();
+        let options = [PATIENT, &[RACK_AWARE, ("replica.lag.time.max.ms", "2000")]].concat();
+        let mut cluster = Cluster::prepare_three_brokers(&options);
+        cluster.use_links();
+        let to_leader = cluster.replicate_through_link(1);
+        cluster.start_in_racks(RACKS);
+        cluster.create_topic_on("t", &[&[1, 2]], &[]);
+        cluster.write("t", &["first"]);
+        let in_b = |offset| fetch_in_rack("t", offset, "b");
+        cluster.wait_for_fetch(2, &in_b(0), |row| row.high_watermark == 1);
+
+        // An idle follower keeps its consumers beyond the time of a lag.
+        let idle = in_b(1).with_max_wait_ms(3000);
+        cluster.wait_for_fetch(2, &idle, |row| row.error_code == 0);
+
+        cluster.link(2, 4).cut();
+        to_leader.cut();
+        let row = cluster.wait_for_fetch(2, &in_b(1), |row| row.error_code != 0);
+        assert_eq!(
+            (row.error_code, row.preferred_read_replica.0),
+            (NOT_LEADER_OR_FOLLOWER, 1)
+        );
+        assert_eq!(values(&cluster.fetch_from(2, &in_b(0))), ["first"]);
+        cluster.wait_for_fetch(1, &in_b(1), |row| row.preferred_read_replica.0 == -1);
+
+        to_leader.restore();
+        cluster.link(2, 4).restore();
+        cluster.wait_for_fetch(1, &in_b(1), |row| row.preferred_read_replica.0 == 2);
+        cluster.wait_for_fetch(2, &in_b(1), |row| row.error_code == 0);
+    }
+}
+
+#[cfg(feature = "later-tiers")]
+mod release {
+    use super::*;
+
+    #[test]
+    fn brokers_of_barnabas_and_apache_kafka_direct_consumers_to_each_other() {
+        skip_unless_barnabas!();
+        let nodes = [(Barnabas, Roles::Both), (ApacheKafka, Roles::Broker)];
+        let mut cluster = Cluster::prepare(&nodes, &[PATIENT, &[RACK_AWARE]].concat());
+        cluster.start_in_racks(&RACKS[..2]);
+        for (topic, leader, follower, rack) in [("ours", 1, 2, "b"), ("theirs", 2, 1, "a")] {
+            cluster.create_topic_on(topic, &[&[leader, follower]], &[]);
+            cluster.write(topic, &[topic]);
+            let row = cluster.fetch_from(leader, &fetch_in_rack(topic, 0, rack));
+            assert_eq!(row.preferred_read_replica.0, follower);
+            // The leader returns no records to this consumer.
+            let arguments = format!(
+                "--bootstrap-server {} --topic {topic} --partition 0 --offset 0 --max-messages 1 \
+                 --consumer-property client.rack={rack}",
+                cluster.bootstrap()
+            );
+            let arguments: Vec<_> = arguments.split(' ').collect();
+            let output = run_built_in_tool("console-consumer", &arguments, b"");
+            assert_eq!(output.stdout, format!("{topic}\n"));
+        }
+    }
 }

@@ -136,14 +136,19 @@ fn a_former_leader_confirms_what_it_had_committed_behind_a_waiting_request() {
     );
 }
 
-#[test]
-fn librdkafka_stores_each_record_once_with_a_distant_broker() {
-    skip_unless_barnabas!();
-    let mut cluster = Cluster::prepare_three_brokers(PATIENT);
-    cluster.use_links();
-    cluster.start_all();
-    cluster.link(3, 4).set_delay(Duration::from_millis(10));
-    let producer = start_python_script_at("new_topics.py", &cluster.bootstrap(), &["40"]);
-    let status = producer.wait_for_exit(4 * LIMIT);
-    assert!(status.success(), "{}", producer.lines().join("\n"));
+#[cfg(feature = "later-tiers")]
+mod second {
+    use super::*;
+
+    #[test]
+    fn librdkafka_stores_each_record_once_with_a_distant_broker() {
+        skip_unless_barnabas!();
+        let mut cluster = Cluster::prepare_three_brokers(PATIENT);
+        cluster.use_links();
+        cluster.start_all();
+        cluster.link(3, 4).set_delay(Duration::from_millis(10));
+        let producer = start_python_script_at("new_topics.py", &cluster.bootstrap(), &["40"]);
+        let status = producer.wait_for_exit(4 * LIMIT);
+        assert!(status.success(), "{}", producer.lines().join("\n"));
+    }
 }

@@ -242,20 +242,6 @@ fn leaders_that_alternate_end_with_equal_logs_and_epochs() {
 }
 
 #[test]
-fn the_high_watermark_advances_when_the_leader_is_alone_in_the_isr() {
-    let options = [PATIENT[0], ("replica.lag.time.max.ms", "1000")];
-    let mut cluster = Cluster::start_three_brokers(&options);
-    cluster.create_topic_on("t", &[&[1, 2]], &[]);
-    cluster.freeze(2);
-    let mut leader = cluster.connect(1);
-    leader.produce("t", 1, &[b"a"]);
-    cluster.wait_until("the record is visible", || leader.fetch("t", 0).len() == 1);
-    cluster.wait_for_isr("t", &[1]);
-    cluster.resume(2);
-    assert_eq!(cluster.equal_replicas("t").high_watermark, 1);
-}
-
-#[test]
 fn a_returning_broker_does_not_use_the_log_of_a_deleted_topic() {
     let mut cluster = Cluster::start_three_brokers(&[]);
     cluster.create_topic("t", 1, 3, &[]);
@@ -273,22 +259,41 @@ fn a_returning_broker_does_not_use_the_log_of_a_deleted_topic() {
     assert_eq!(cluster.equal_replicas("t").values(), ["new"]);
 }
 
-#[test]
-fn a_fenced_broker_returns_as_the_preferred_leader() {
-    let mut cluster = Cluster::start_three_brokers(&[
-        ("broker.session.timeout.ms", "6000"),
-        ("broker.heartbeat.interval.ms", "300"),
-        ("leader.imbalance.check.interval.seconds", "1"),
-    ]);
-    cluster.create_topic_on("t", &[&[1, 2, 3]], &[]);
-    cluster.freeze(1);
-    cluster.wait_for_isr("t", &[2, 3]);
-    let response = cluster.connect(2).call(12, &metadata("t"));
-    assert!(response.brokers.iter().all(|broker| broker.node_id.0 != 1));
-    let offline = &response.topics[0].partitions[0].offline_replicas;
-    assert!(offline.contains(&1.into()));
-    cluster.write("t", &["a"]);
-    cluster.resume(1);
-    cluster.wait_until("broker 1 leads again", || cluster.leader("t", 0) == 1);
-    assert_eq!(cluster.equal_replicas("t").values(), ["a"]);
+#[cfg(feature = "later-tiers")]
+mod second {
+    use super::*;
+
+    #[test]
+    fn the_high_watermark_advances_when_the_leader_is_alone_in_the_isr() {
+        let options = [PATIENT[0], ("replica.lag.time.max.ms", "1000")];
+        let mut cluster = Cluster::start_three_brokers(&options);
+        cluster.create_topic_on("t", &[&[1, 2]], &[]);
+        cluster.freeze(2);
+        let mut leader = cluster.connect(1);
+        leader.produce("t", 1, &[b"a"]);
+        cluster.wait_until("the record is visible", || leader.fetch("t", 0).len() == 1);
+        cluster.wait_for_isr("t", &[1]);
+        cluster.resume(2);
+        assert_eq!(cluster.equal_replicas("t").high_watermark, 1);
+    }
+
+    #[test]
+    fn a_fenced_broker_returns_as_the_preferred_leader() {
+        let mut cluster = Cluster::start_three_brokers(&[
+            ("broker.session.timeout.ms", "6000"),
+            ("broker.heartbeat.interval.ms", "300"),
+            ("leader.imbalance.check.interval.seconds", "1"),
+        ]);
+        cluster.create_topic_on("t", &[&[1, 2, 3]], &[]);
+        cluster.freeze(1);
+        cluster.wait_for_isr("t", &[2, 3]);
+        let response = cluster.connect(2).call(12, &metadata("t"));
+        assert!(response.brokers.iter().all(|broker| broker.node_id.0 != 1));
+        let offline = &response.topics[0].partitions[0].offline_replicas;
+        assert!(offline.contains(&1.into()));
+        cluster.write("t", &["a"]);
+        cluster.resume(1);
+        cluster.wait_until("broker 1 leads again", || cluster.leader("t", 0) == 1);
+        assert_eq!(cluster.equal_replicas("t").values(), ["a"]);
+    }
 }

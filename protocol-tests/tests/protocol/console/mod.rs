@@ -7,6 +7,10 @@ mod operators_need_no_other_console;
 mod other_pages_are_refused;
 mod records_are_as_people_see_them;
 mod the_broker_reports_its_activity;
-mod the_console_is_quick;
 mod unknown_lag_is_shown_as_unknown;
 mod users_see_what_acls_allow;
+
+#[cfg(feature = "later-tiers")]
+mod release_alone {
+    mod the_console_is_quick;
+}

@@ -44,20 +44,6 @@ fn two_brokers(options: &[(&str, &str)], has_tls: bool) -> Cluster {
 }
 
 #[test]
-fn only_the_listener_between_brokers_of_a_cluster_takes_a_message() {
-    skip_unless_barnabas!();
-    let alone = Broker::start();
-    let with_tls = two_brokers(&[], true);
-    for broker in [&alone, with_tls.node(1)] {
-        let request = frame(9, 1, &metadata("t"));
-        assert_eq!(
-            execute_as_root(&mut Connection::open(broker), &request),
-            INVALID_REQUEST
-        );
-    }
-}
-
-#[test]
 fn the_sender_needs_the_permissions_of_a_broker_and_is_named_in_the_audit_log() {
     skip_unless_barnabas!();
     let cluster = two_brokers(&[AUTHORIZER, acls::ALLOW_EVERYONE], false);
@@ -126,5 +112,24 @@ fn a_response_of_the_registry_that_is_too_large_for_the_node_is_refused() {
     let mut client = cluster.connect(1);
     for (path, code) in [("/schemas/ids/1", 0), ("/schemas", INVALID_REQUEST)] {
         assert_eq!(send_task(&mut client, READ_REGISTRY, path.as_bytes()), code);
+    }
+}
+
+#[cfg(feature = "later-tiers")]
+mod second {
+    use super::*;
+
+    #[test]
+    fn only_the_listener_between_brokers_of_a_cluster_takes_a_message() {
+        skip_unless_barnabas!();
+        let alone = Broker::start();
+        let with_tls = two_brokers(&[], true);
+        for broker in [&alone, with_tls.node(1)] {
+            let request = frame(9, 1, &metadata("t"));
+            assert_eq!(
+                execute_as_root(&mut Connection::open(broker), &request),
+                INVALID_REQUEST
+            );
+        }
     }
 }

@@ -209,36 +209,6 @@ fn the_controls_of_a_secured_dev_cluster_need_alter() {
 }
 
 #[test]
-fn a_certificate_is_a_login() {
-    skip_unless_barnabas!();
-    let mut broker = crate::registry::logins_and_acls_apply::broker_with_certificates();
-    let console = Console::enable(&mut broker);
-    broker.restart();
-    broker.wait_for_log("serving the console at https://");
-    let call = |name: &str, options: &[&str]| -> Value {
-        let mut curl = Command::new("curl");
-        curl.current_dir(broker.tls_directory());
-        curl.args(["-s", "--noproxy", "*", "--cacert", "ca.pem", "--json", "{}"]);
-        let url = format!("https://{}/api/{name}", console.address);
-        serde_json::from_slice(&run("curl", curl.args(options).arg(url), b"", LIMIT).stdout)
-            .unwrap()
-    };
-    let plain = console.send("GET /", &["Host: localhost"], "");
-    assert!(plain.status == 400 && plain.body.contains("https://"));
-    assert_eq!(call("topics", &[])["error"], "login_needed");
-    assert_eq!(call("session", &[])["login"], "certificate");
-    assert!(
-        call("session", &["--cert", "client.pem"])["user"]
-            .to_string()
-            .contains("User:CN=client")
-    );
-    assert_eq!(
-        call("topics", &["--cert", "client.pem"])["topics"],
-        json!([])
-    );
-}
-
-#[test]
 fn a_refusal_has_its_cause_and_shows_no_hidden_option() {
     skip_unless_barnabas!();
     let (broker, console) = Console::start(&[AUTHORIZER, acls::ALLOW_EVERYONE]);
@@ -295,4 +265,39 @@ fn a_refusal_has_its_cause_and_shows_no_hidden_option() {
         reason("Produce", "small"),
         "the batch has 370 bytes, which exceeds max.message.bytes"
     );
+}
+
+#[cfg(feature = "later-tiers")]
+mod second {
+    use super::*;
+
+    #[test]
+    fn a_certificate_is_a_login() {
+        skip_unless_barnabas!();
+        let mut broker = crate::registry::logins_and_acls_apply::broker_with_certificates();
+        let console = Console::enable(&mut broker);
+        broker.restart();
+        broker.wait_for_log("serving the console at https://");
+        let call = |name: &str, options: &[&str]| -> Value {
+            let mut curl = Command::new("curl");
+            curl.current_dir(broker.tls_directory());
+            curl.args(["-s", "--noproxy", "*", "--cacert", "ca.pem", "--json", "{}"]);
+            let url = format!("https://{}/api/{name}", console.address);
+            serde_json::from_slice(&run("curl", curl.args(options).arg(url), b"", LIMIT).stdout)
+                .unwrap()
+        };
+        let plain = console.send("GET /", &["Host: localhost"], "");
+        assert!(plain.status == 400 && plain.body.contains("https://"));
+        assert_eq!(call("topics", &[])["error"], "login_needed");
+        assert_eq!(call("session", &[])["login"], "certificate");
+        assert!(
+            call("session", &["--cert", "client.pem"])["user"]
+                .to_string()
+                .contains("User:CN=client")
+        );
+        assert_eq!(
+            call("topics", &["--cert", "client.pem"])["topics"],
+            json!([])
+        );
+    }
 }

@@ -100,36 +100,6 @@ fn no_acknowledged_record_is_lost_while_the_only_replica_moves() {
 }
 
 #[test]
-fn coordinators_move_with_their_offsets_members_and_transactions() {
-    skip_unless_barnabas!();
-    let dev = DevCluster::start(3);
-    let move_both = |node: i32| {
-        dev.post("/leaders", json!({"group": "g", "node": node}));
-        dev.post("/leaders", json!({"transactional_id": "x", "node": node}));
-        for mut client in [1, 2, 3].map(|id| dev.connect(id)) {
-            assert_eq!(find_coordinator(&mut client, GROUP, "g"), node);
-            assert_eq!(find_coordinator(&mut client, TRANSACTION, "x"), node);
-        }
-        dev.connect(node)
-    };
-    dev.create_topic_on("t", &[1]);
-    let mut producer = TransactionalProducer::init(&mut move_both(1), "x", V2);
-    let arguments = ["t", "g", "session.timeout.ms=120000"];
-    let member = start_python_script_at("confluent_member.py", &dev.bootstrap, &arguments);
-    for (node, offset) in [(2, 1), (3, 3)] {
-        producer.send(&mut dev.connect(1), "t", 0, "v");
-        producer.commit(&mut move_both(node));
-        member.wait_for_line(
-            0,
-            |line| line.ends_with(&format!("committed 0 {offset}")),
-            LIMIT,
-        );
-    }
-    assert_eq!(stable_offset(&mut move_both(1), "g", "t"), Some(3));
-    assert!(!member.output().contains("revoked"), "{}", member.output());
-}
-
-#[test]
 fn impossible_moves_are_refused() {
     skip_unless_barnabas!();
     let dev = DevCluster::start(3);
@@ -162,4 +132,39 @@ fn impossible_moves_are_refused() {
             .expect_error(status, code);
     }
     assert_eq!(move_to(&dev, "t", 2), json!([2, 1]));
+}
+
+#[cfg(feature = "later-tiers")]
+mod second {
+    use super::*;
+
+    #[test]
+    fn coordinators_move_with_their_offsets_members_and_transactions() {
+        skip_unless_barnabas!();
+        let dev = DevCluster::start(3);
+        let move_both = |node: i32| {
+            dev.post("/leaders", json!({"group": "g", "node": node}));
+            dev.post("/leaders", json!({"transactional_id": "x", "node": node}));
+            for mut client in [1, 2, 3].map(|id| dev.connect(id)) {
+                assert_eq!(find_coordinator(&mut client, GROUP, "g"), node);
+                assert_eq!(find_coordinator(&mut client, TRANSACTION, "x"), node);
+            }
+            dev.connect(node)
+        };
+        dev.create_topic_on("t", &[1]);
+        let mut producer = TransactionalProducer::init(&mut move_both(1), "x", V2);
+        let arguments = ["t", "g", "session.timeout.ms=120000"];
+        let member = start_python_script_at("confluent_member.py", &dev.bootstrap, &arguments);
+        for (node, offset) in [(2, 1), (3, 3)] {
+            producer.send(&mut dev.connect(1), "t", 0, "v");
+            producer.commit(&mut move_both(node));
+            member.wait_for_line(
+                0,
+                |line| line.ends_with(&format!("committed 0 {offset}")),
+                LIMIT,
+            );
+        }
+        assert_eq!(stable_offset(&mut move_both(1), "g", "t"), Some(3));
+        assert!(!member.output().contains("revoked"), "{}", member.output());
+    }
 }

@@ -165,13 +165,18 @@ fn share_groups_have_no_lag_with_members_or_without() {
     }
 }
 
-#[test]
-fn stock_clients_survive_waits_ended_sessions_and_resets() {
-    skip_unless_barnabas!();
-    for name in ["stable_groups.py", "reset_records.py"] {
-        let dev = DevCluster::start_with(1, &["--topic=t:2", "--topic=empty"]);
-        let script = start_python_script_at(name, &dev.bootstrap, &[&dev.url]);
-        assert!(script.wait_for_exit(LIMIT).success(), "{}", script.output());
-        println!("{}", script.output());
+#[cfg(feature = "later-tiers")]
+mod second {
+    use super::*;
+
+    #[test]
+    fn stock_clients_survive_waits_ended_sessions_and_resets() {
+        skip_unless_barnabas!();
+        for name in ["stable_groups.py", "reset_records.py"] {
+            let dev = DevCluster::start_with(1, &["--topic=t:2", "--topic=empty"]);
+            let script = start_python_script_at(name, &dev.bootstrap, &[&dev.url]);
+            assert!(script.wait_for_exit(LIMIT).success(), "{}", script.output());
+            println!("{}", script.output());
+        }
     }
 }

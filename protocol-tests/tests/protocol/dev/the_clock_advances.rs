@@ -98,97 +98,6 @@ fn a_transaction_records_and_offsets_expire() {
 }
 
 #[test]
-fn a_week_passes_in_under_a_second() {
-    skip_unless_barnabas!();
-    let times = expire_one_of_each(&DevCluster::start(3));
-    println!(
-        "a transaction timeout: {:?}; a week of retention and offsets: {:?}",
-        times[0], times[1]
-    );
-    assert!(
-        times.iter().all(|it| *it < Duration::from_secs(1)),
-        "{times:?}"
-    );
-}
-
-#[test]
-fn members_keep_their_partitions_and_offsets() {
-    skip_unless_barnabas!();
-    let dev = DevCluster::start(1);
-    let mut client = dev.connect(1);
-    client.create_topic("t", 1);
-    client.produce("t", -1, &[b"before"]);
-    let members = ["classic", "consumer"].map(|protocol| {
-        let option = format!("group.protocol={protocol}");
-        let arguments = ["t", protocol, &option, "session.timeout.ms=120000"];
-        (
-            protocol,
-            start_python_script_at("confluent_member.py", &dev.bootstrap, &arguments),
-        )
-    });
-    for (group, _) in &members {
-        dev.post(
-            "/wait",
-            json!({"for": "consumed", "group": group, "topics": ["t"]}),
-        );
-    }
-    advance(&dev, 5 * WEEK);
-    for (group, _) in &members {
-        assert_eq!(stable_offset(&mut client, group, "t"), Some(1));
-    }
-    client.produce("t", -1, &[b"after"]);
-    for (_, member) in &members {
-        member.wait_for_line(0, |line| line.ends_with("committed 0 2"), LIMIT);
-        let output = member.output();
-        assert!(
-            output.matches("assigned").count() == 1 && !output.contains("revoked"),
-            "{output}"
-        );
-    }
-}
-
-#[test]
-fn a_record_ages_only_by_later_jumps_whatever_its_timestamp() {
-    skip_unless_barnabas!();
-    let dev = DevCluster::start(1);
-    let mut client = dev.connect(1);
-    create_topic(
-        &mut client,
-        "t",
-        &[
-            ("message.timestamp.before.max.ms", "7200000"),
-            ("segment.ms", "86400000"),
-        ],
-    );
-    let at = |timestamp| Record {
-        timestamp,
-        ..record(0, b"v")
-    };
-    let ahead = now_ms() + 10 * MINUTE;
-    let behind = now_ms() - HOUR;
-    write(&mut client, "t", at(ahead));
-    advance(&dev, 4 * DAY);
-    write(&mut client, "t", at(behind));
-    advance(&dev, 4 * DAY);
-    assert_eq!(client.start_offset("t"), 1);
-    assert_eq!(
-        read_with_kcat(&dev.broker(1), "t", "%T"),
-        behind.to_string().as_bytes()
-    );
-    advance(&dev, 3 * DAY - 2 * HOUR);
-    assert_eq!(client.start_offset("t"), 1);
-    advance(&dev, HOUR);
-    assert_eq!(client.start_offset("t"), 2);
-
-    // The two batches share one write.
-    let request = wire::frame(9, 1, &wire::produce("t", 0, &[b"pipelined"]));
-    client.send(&request.repeat(2)).unwrap();
-    assert_eq!(client.end_offset("t", 0), 4);
-    advance(&dev, 0);
-    assert_eq!(client.start_offset("t"), 2);
-}
-
-#[test]
 fn compaction_keeps_to_its_lag_and_removes_tombstones() {
     skip_unless_barnabas!();
     let dev = DevCluster::start(1);
@@ -316,19 +225,6 @@ fn a_failover_to_a_node_that_has_missed_a_jump_brings_no_record_back() {
     advance(&dev, WEEK);
     dev.post("/nodes/2/start", "{}");
     dev.post("/nodes/1/stop", r#"{"mode":"crash"}"#);
-    assert_eq!(dev.connect(2).start_offset("t"), 1);
-}
-
-#[test]
-fn a_jump_waits_for_the_successor_of_a_frozen_leader() {
-    skip_unless_barnabas!();
-    let session = ["--override", "broker.session.timeout.ms=4000"];
-    let heartbeats = ["--override", "broker.heartbeat.interval.ms=100"];
-    let dev = DevCluster::start_with(2, &[session, heartbeats].concat());
-    dev.create_topic_on("t", &[1, 2]);
-    dev.connect(1).produce("t", -1, &[b"v"]);
-    dev.post("/nodes/1/stop", r#"{"mode":"freeze"}"#);
-    advance(&dev, WEEK);
     assert_eq!(dev.connect(2).start_offset("t"), 1);
 }
 
@@ -493,4 +389,118 @@ fn a_token_ages_once_by_each_jump_also_after_a_reset_or_a_stop() {
     advance(&dev, HOUR);
     dev.post("/nodes/1/start", "{}");
     assert_eq!(token_expiry(&dev, 1), Some(expiry - 2 * HOUR));
+}
+
+#[cfg(feature = "later-tiers")]
+mod second {
+    use super::*;
+
+    #[test]
+    fn members_keep_their_partitions_and_offsets() {
+        skip_unless_barnabas!();
+        let dev = DevCluster::start(1);
+        let mut client = dev.connect(1);
+        client.create_topic("t", 1);
+        client.produce("t", -1, &[b"before"]);
+        let members = ["classic", "consumer"].map(|protocol| {
+            let option = format!("group.protocol={protocol}");
+            let arguments = ["t", protocol, &option, "session.timeout.ms=120000"];
+            (
+                protocol,
+                start_python_script_at("confluent_member.py", &dev.bootstrap, &arguments),
+            )
+        });
+        for (group, _) in &members {
+            dev.post(
+                "/wait",
+                json!({"for": "consumed", "group": group, "topics": ["t"]}),
+            );
+        }
+        advance(&dev, 5 * WEEK);
+        for (group, _) in &members {
+            assert_eq!(stable_offset(&mut client, group, "t"), Some(1));
+        }
+        client.produce("t", -1, &[b"after"]);
+        for (_, member) in &members {
+            member.wait_for_line(0, |line| line.ends_with("committed 0 2"), LIMIT);
+            let output = member.output();
+            assert!(
+                output.matches("assigned").count() == 1 && !output.contains("revoked"),
+                "{output}"
+            );
+        }
+    }
+
+    #[test]
+    fn a_record_ages_only_by_later_jumps_whatever_its_timestamp() {
+        skip_unless_barnabas!();
+        let dev = DevCluster::start(1);
+        let mut client = dev.connect(1);
+        create_topic(
+            &mut client,
+            "t",
+            &[
+                ("message.timestamp.before.max.ms", "7200000"),
+                ("segment.ms", "86400000"),
+            ],
+        );
+        let at = |timestamp| Record {
+            timestamp,
+            ..record(0, b"v")
+        };
+        let ahead = now_ms() + 10 * MINUTE;
+        let behind = now_ms() - HOUR;
+        write(&mut client, "t", at(ahead));
+        advance(&dev, 4 * DAY);
+        write(&mut client, "t", at(behind));
+        advance(&dev, 4 * DAY);
+        assert_eq!(client.start_offset("t"), 1);
+        assert_eq!(
+            read_with_kcat(&dev.broker(1), "t", "%T"),
+            behind.to_string().as_bytes()
+        );
+        advance(&dev, 3 * DAY - 2 * HOUR);
+        assert_eq!(client.start_offset("t"), 1);
+        advance(&dev, HOUR);
+        assert_eq!(client.start_offset("t"), 2);
+
+        // The two batches share one write.
+        let request = wire::frame(9, 1, &wire::produce("t", 0, &[b"pipelined"]));
+        client.send(&request.repeat(2)).unwrap();
+        assert_eq!(client.end_offset("t", 0), 4);
+        advance(&dev, 0);
+        assert_eq!(client.start_offset("t"), 2);
+    }
+
+    #[test]
+    fn a_jump_waits_for_the_successor_of_a_frozen_leader() {
+        skip_unless_barnabas!();
+        let session = ["--override", "broker.session.timeout.ms=4000"];
+        let heartbeats = ["--override", "broker.heartbeat.interval.ms=100"];
+        let dev = DevCluster::start_with(2, &[session, heartbeats].concat());
+        dev.create_topic_on("t", &[1, 2]);
+        dev.connect(1).produce("t", -1, &[b"v"]);
+        dev.post("/nodes/1/stop", r#"{"mode":"freeze"}"#);
+        advance(&dev, WEEK);
+        assert_eq!(dev.connect(2).start_offset("t"), 1);
+    }
+}
+
+#[cfg(feature = "later-tiers")]
+mod release_alone {
+    use super::*;
+
+    #[test]
+    fn a_week_passes_in_under_a_second() {
+        skip_unless_barnabas!();
+        let times = expire_one_of_each(&DevCluster::start(3));
+        println!(
+            "a transaction timeout: {:?}; a week of retention and offsets: {:?}",
+            times[0], times[1]
+        );
+        assert!(
+            times.iter().all(|it| *it < Duration::from_secs(1)),
+            "{times:?}"
+        );
+    }
 }

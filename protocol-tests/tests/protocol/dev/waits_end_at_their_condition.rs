@@ -142,36 +142,6 @@ fn consumed_does_not_chase_later_records() {
 }
 
 #[test]
-fn groups_of_both_protocols_become_stable_consume_and_leave() {
-    skip_unless_barnabas!();
-    let dev = DevCluster::start(1);
-    let mut client = dev.connect(1);
-    client.create_topic("t", 2);
-    client.produce("t", -1, &[b"a", b"b"]);
-    for group in ["classic", "consumer"] {
-        let stable =
-            |members: Option<i32>| json!({"for": "stable", "group": group, "members": members});
-        assert_eq!(missing(&dev, &stable(None))["state"], "Dead");
-        let protocol = format!("group.protocol={group}");
-        let arguments = ["t", group, &protocol, "session.timeout.ms=120000"];
-        let start = |()| start_python_script_at("confluent_member.py", &dev.bootstrap, &arguments);
-        let mut members = [(), ()].map(start);
-        dev.post("/wait", stable(Some(2)));
-        dev.post("/wait", stable(None));
-        for wrong in [0, 1, 3] {
-            assert_eq!(missing(&dev, &stable(Some(wrong)))["members"], 2);
-        }
-        dev.post(
-            "/wait",
-            json!({"for": "consumed", "group": group, "topics": ["t"]}),
-        );
-        members.iter_mut().for_each(|it| it.write_line("stop"));
-        dev.post("/wait", stable(Some(0)));
-        assert_eq!(missing(&dev, &stable(None))["state"], "Empty");
-    }
-}
-
-#[test]
 fn records_are_counted_in_a_topic_or_a_partition() {
     skip_unless_barnabas!();
     let dev = DevCluster::start(1);
@@ -258,5 +228,41 @@ fn waits_are_limited_and_end_with_their_connections() {
     ] {
         dev.call("POST", "/wait", body)
             .expect_error(400, "invalid_request");
+    }
+}
+
+#[cfg(feature = "later-tiers")]
+mod second {
+    use super::*;
+
+    #[test]
+    fn groups_of_both_protocols_become_stable_consume_and_leave() {
+        skip_unless_barnabas!();
+        let dev = DevCluster::start(1);
+        let mut client = dev.connect(1);
+        client.create_topic("t", 2);
+        client.produce("t", -1, &[b"a", b"b"]);
+        for group in ["classic", "consumer"] {
+            let stable =
+                |members: Option<i32>| json!({"for": "stable", "group": group, "members": members});
+            assert_eq!(missing(&dev, &stable(None))["state"], "Dead");
+            let protocol = format!("group.protocol={group}");
+            let arguments = ["t", group, &protocol, "session.timeout.ms=120000"];
+            let start =
+                |()| start_python_script_at("confluent_member.py", &dev.bootstrap, &arguments);
+            let mut members = [(), ()].map(start);
+            dev.post("/wait", stable(Some(2)));
+            dev.post("/wait", stable(None));
+            for wrong in [0, 1, 3] {
+                assert_eq!(missing(&dev, &stable(Some(wrong)))["members"], 2);
+            }
+            dev.post(
+                "/wait",
+                json!({"for": "consumed", "group": group, "topics": ["t"]}),
+            );
+            members.iter_mut().for_each(|it| it.write_line("stop"));
+            dev.post("/wait", stable(Some(0)));
+            assert_eq!(missing(&dev, &stable(None))["state"], "Empty");
+        }
     }
 }

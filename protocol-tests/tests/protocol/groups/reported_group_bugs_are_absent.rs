@@ -349,41 +349,6 @@ fn wait_for_two_members(client: &mut Connection) {
 }
 
 #[test]
-fn a_member_that_disconnects_while_joining_is_removed_after_its_session_timeout() {
-    let broker = Broker::start_with(OFFSETS_TOPIC);
-    let mut client = connect_to_coordinator(&broker);
-    // KAFKA-7610: a second member closes its connection while its JoinGroup request waits.
-    let id = client.call(5, &join("g", "", 60_000)).member_id;
-    let alone = client.call(5, &join("g", &id, 60_000));
-    assert_eq!((alone.error_code, alone.generation_id), (0, 1));
-    let mut other = Connection::open(&broker);
-    let parked = other.call(5, &join("g", "", 6_000)).member_id;
-    let waiting = frame(5, 7, &join("g", &parked, 6_000));
-    other.send(&waiting).unwrap();
-    wait_for_two_members(&mut client);
-    assert!(other.is_silent(Duration::from_millis(200)));
-    drop(other);
-    // Both members are in the next generation; the disconnected one is removed later.
-    let second = client.call(5, &join("g", &id, 60_000));
-    assert_eq!((second.error_code, second.members.len()), (0, 2));
-    let sync = SyncGroupRequest::default()
-        .with_group_id(group_id("g"))
-        .with_generation_id(2)
-        .with_member_id(id.clone());
-    assert_eq!(client.call(3, &sync).error_code, 0);
-    let heartbeat = HeartbeatRequest::default()
-        .with_group_id(group_id("g"))
-        .with_generation_id(2)
-        .with_member_id(id.clone());
-    wait_until("the next rebalance begins", || {
-        client.call(3, &heartbeat).error_code != 0
-    });
-    let third = client.call(5, &join("g", &id, 60_000));
-    assert_eq!((third.error_code, third.generation_id), (0, 3));
-    assert_eq!(third.members.len(), 1);
-}
-
-#[test]
 fn a_stopping_broker_ends_waiting_join_requests() {
     let mut broker = Broker::start_with(OFFSETS_TOPIC);
     let mut client = connect_to_coordinator(&broker);
@@ -466,43 +431,84 @@ fn an_unknown_member_gets_an_error_in_every_leave_group_version() {
     }
 }
 
-#[test]
-fn offsets_are_loaded_from_compressed_records() {
-    // redpanda-data/redpanda #8546: the broker can read __consumer_offsets with any compression.
-    let mut options = OFFSETS_TOPIC.to_vec();
-    options.push(("offsets.topic.compression.codec", "4"));
-    let mut broker = Broker::start_with(&options);
-    let mut client = connect_to_coordinator(&broker);
-    let first = commit(8, &[(0, 5, Some("zstd".to_owned()))]);
-    assert_eq!(try_commit(&mut client, 8, &first), [0]);
-    set_option(
-        &mut client,
-        "__consumer_offsets",
-        "compression.type",
-        "gzip",
-    );
-    let second = commit(8, &[(1, 6, Some("gzip".to_owned()))]);
-    assert_eq!(try_commit(&mut client, 8, &second), [0]);
-    broker.kill();
-    let log = "__consumer_offsets-0/00000000000000000000.log";
-    let log = broker.log_dir().join(log);
-    let arguments = ["--files", utf8(&log), "--offsets-decoder"];
-    let dumped = run_stock_tool("kafka-dump-log", &arguments, b"");
-    let dumped = dumped.expect_success().text();
-    for codec in ["compresscodec: zstd", "compresscodec: gzip"] {
-        assert!(dumped.contains(codec), "{codec} in {dumped}");
+#[cfg(feature = "later-tiers")]
+mod second {
+    use super::*;
+
+    #[test]
+    fn a_member_that_disconnects_while_joining_is_removed_after_its_session_timeout() {
+        let broker = Broker::start_with(OFFSETS_TOPIC);
+        let mut client = connect_to_coordinator(&broker);
+        // KAFKA-7610: a second member closes its connection while its JoinGroup request waits.
+        let id = client.call(5, &join("g", "", 60_000)).member_id;
+        let alone = client.call(5, &join("g", &id, 60_000));
+        assert_eq!((alone.error_code, alone.generation_id), (0, 1));
+        let mut other = Connection::open(&broker);
+        let parked = other.call(5, &join("g", "", 6_000)).member_id;
+        let waiting = frame(5, 7, &join("g", &parked, 6_000));
+        other.send(&waiting).unwrap();
+        wait_for_two_members(&mut client);
+        assert!(other.is_silent(Duration::from_millis(200)));
+        drop(other);
+        // Both members are in the next generation; the disconnected one is removed later.
+        let second = client.call(5, &join("g", &id, 60_000));
+        assert_eq!((second.error_code, second.members.len()), (0, 2));
+        let sync = SyncGroupRequest::default()
+            .with_group_id(group_id("g"))
+            .with_generation_id(2)
+            .with_member_id(id.clone());
+        assert_eq!(client.call(3, &sync).error_code, 0);
+        let heartbeat = HeartbeatRequest::default()
+            .with_group_id(group_id("g"))
+            .with_generation_id(2)
+            .with_member_id(id.clone());
+        wait_until("the next rebalance begins", || {
+            client.call(3, &heartbeat).error_code != 0
+        });
+        let third = client.call(5, &join("g", &id, 60_000));
+        assert_eq!((third.error_code, third.generation_id), (0, 3));
+        assert_eq!(third.members.len(), 1);
     }
-    broker.restart();
-    let mut client = Connection::open(&broker);
-    let all = [(0, 5, "zstd"), (1, 6, "gzip")];
-    let all = all.map(|(partition, offset, words)| (partition, offset, 7, Some(words.into()), 0));
-    let actual = loop {
-        let (actual, code) = fetch_offsets(&mut client, 8, "g", Some(&[0, 1]));
-        if ![14, 15, 16].contains(&code) {
-            break actual;
+
+    #[test]
+    fn offsets_are_loaded_from_compressed_records() {
+        // redpanda-data/redpanda #8546: the broker can read __consumer_offsets with any compression.
+        let mut options = OFFSETS_TOPIC.to_vec();
+        options.push(("offsets.topic.compression.codec", "4"));
+        let mut broker = Broker::start_with(&options);
+        let mut client = connect_to_coordinator(&broker);
+        let first = commit(8, &[(0, 5, Some("zstd".to_owned()))]);
+        assert_eq!(try_commit(&mut client, 8, &first), [0]);
+        set_option(
+            &mut client,
+            "__consumer_offsets",
+            "compression.type",
+            "gzip",
+        );
+        let second = commit(8, &[(1, 6, Some("gzip".to_owned()))]);
+        assert_eq!(try_commit(&mut client, 8, &second), [0]);
+        broker.kill();
+        let log = "__consumer_offsets-0/00000000000000000000.log";
+        let log = broker.log_dir().join(log);
+        let arguments = ["--files", utf8(&log), "--offsets-decoder"];
+        let dumped = run_stock_tool("kafka-dump-log", &arguments, b"");
+        let dumped = dumped.expect_success().text();
+        for codec in ["compresscodec: zstd", "compresscodec: gzip"] {
+            assert!(dumped.contains(codec), "{codec} in {dumped}");
         }
-        // Apache Kafka has not loaded the group yet.
-        assert!(client.is_silent(Duration::from_millis(50)));
-    };
-    assert_eq!(actual, all);
+        broker.restart();
+        let mut client = Connection::open(&broker);
+        let all = [(0, 5, "zstd"), (1, 6, "gzip")];
+        let all =
+            all.map(|(partition, offset, words)| (partition, offset, 7, Some(words.into()), 0));
+        let actual = loop {
+            let (actual, code) = fetch_offsets(&mut client, 8, "g", Some(&[0, 1]));
+            if ![14, 15, 16].contains(&code) {
+                break actual;
+            }
+            // Apache Kafka has not loaded the group yet.
+            assert!(client.is_silent(Duration::from_millis(50)));
+        };
+        assert_eq!(actual, all);
+    }
 }

@@ -2,7 +2,13 @@
 
 mod backlog;
 mod installation;
-mod pods_follow_the_page;
-mod the_api_server_accepts_the_chart;
-mod the_chart_renders;
-mod the_shop_stays_open;
+
+mod second {
+    mod the_api_server_accepts_the_chart;
+    mod the_chart_renders;
+}
+
+mod release {
+    mod pods_follow_the_page;
+    mod the_shop_stays_open;
+}

@@ -111,28 +111,33 @@ fn a_broker_and_a_controller_leave_a_newer_directory_as_it_is() {
     assert!(broker.log_dir().join(".kafka_cleanshutdown").exists());
 }
 
-/// Kafka 4.4 has the first level of its successor as an unstable one.
-#[test]
-fn the_cluster_and_the_directories_of_the_next_release_are_refused() {
-    skip_unless_barnabas!();
-    KafkaRelease::V4_4.select();
-    let nodes = [(ApacheKafka, Roles::Controller), (Barnabas, Roles::Broker)];
-    let mut cluster = Cluster::prepare(&nodes, &[("unstable.feature.versions.enable", "true")]);
-    let controller = cluster.node_mut(1);
-    controller.format_with_kafka_storage(&["--release-version", "4.5-IV0"]);
-    controller.switch_to(Barnabas);
-    assert_refused(
-        controller,
-        &["metadata.version 34", "--release-version 4.4"],
-    );
-    controller.switch_to(ApacheKafka);
-    cluster.restart(1);
+#[cfg(feature = "later-tiers")]
+mod release {
+    use super::*;
 
-    let words = ["metadata.version 34", "--feature metadata.version=33"];
-    assert_refused(cluster.node_mut(2), &words);
-    assert!(!cluster.node(2).log_dir().exists());
-    let controller = cluster.node_mut(1);
-    controller.stop();
-    controller.switch_to(Barnabas);
-    assert_refused(controller, &words);
+    /// Kafka 4.4 has the first level of its successor as an unstable one.
+    #[test]
+    fn the_cluster_and_the_directories_of_the_next_release_are_refused() {
+        skip_unless_barnabas!();
+        KafkaRelease::V4_4.select();
+        let nodes = [(ApacheKafka, Roles::Controller), (Barnabas, Roles::Broker)];
+        let mut cluster = Cluster::prepare(&nodes, &[("unstable.feature.versions.enable", "true")]);
+        let controller = cluster.node_mut(1);
+        controller.format_with_kafka_storage(&["--release-version", "4.5-IV0"]);
+        controller.switch_to(Barnabas);
+        assert_refused(
+            controller,
+            &["metadata.version 34", "--release-version 4.4"],
+        );
+        controller.switch_to(ApacheKafka);
+        cluster.restart(1);
+
+        let words = ["metadata.version 34", "--feature metadata.version=33"];
+        assert_refused(cluster.node_mut(2), &words);
+        assert!(!cluster.node(2).log_dir().exists());
+        let controller = cluster.node_mut(1);
+        controller.stop();
+        controller.switch_to(Barnabas);
+        assert_refused(controller, &words);
+    }
 }

@@ -288,41 +288,6 @@ fn overrides_take_precedence_over_the_configuration_file() {
     assert_eq!(broker.node_id(), 4);
 }
 
-/// The `config/server.properties` of Apache Kafka 4.1, except for ports and directories.
-#[test]
-fn the_server_properties_of_apache_kafka_start_a_broker() {
-    skip_unless_barnabas!();
-    let port = free_port();
-    let controller_port = free_port();
-    let settings = format!(
-        "# A comment, and then as many blank lines as the stock file has.\n\n\
-         node.id=1\n\
-         controller.quorum.bootstrap.servers=localhost:{controller_port}\n\
-         listeners=PLAINTEXT://:{port},CONTROLLER://:{controller_port}\n\
-         inter.broker.listener.name=PLAINTEXT\n\
-         advertised.listeners=PLAINTEXT://localhost:{port},CONTROLLER://localhost:{controller_port}\n\
-         controller.listener.names=CONTROLLER\n\
-         listener.security.protocol.map=CONTROLLER:PLAINTEXT,PLAINTEXT:PLAINTEXT,SSL:SSL,SASL_PLAINTEXT:SASL_PLAINTEXT,SASL_SSL:SASL_SSL\n\
-         num.network.threads=3\nnum.io.threads=8\n\
-         socket.send.buffer.bytes=102400\nsocket.receive.buffer.bytes=102400\n\
-         socket.request.max.bytes=104857600\n\
-         num.partitions=1\nnum.recovery.threads.per.data.dir=1\n\
-         offsets.topic.replication.factor=1\n\
-         share.coordinator.state.topic.replication.factor=1\n\
-         share.coordinator.state.topic.min.isr=1\n\
-         transaction.state.log.replication.factor=1\n\
-         transaction.state.log.min.isr=1\n\
-         log.retention.hours=168\nlog.segment.bytes=1073741824\n\
-         log.retention.check.interval.ms=300000\n"
-    );
-    let broker = StartedBroker::new(&settings);
-    let mut client = Connection::open_to_port(port);
-    assert_advertised(&mut client, "localhost", port);
-    assert_eq!(broker.default_partition_count(), 1);
-    let lines = broker.process.lines();
-    assert!(!lines.iter().any(|line| is_fault(line)), "{lines:#?}");
-}
-
 #[test]
 fn environment_variables_configure_a_broker_without_a_file() {
     skip_unless_barnabas!();
@@ -364,48 +329,6 @@ fn environment_variables_take_precedence_over_the_configuration_file() {
         .env("KAFKA_NUM_PARTITIONS", "6");
     let broker = StartedBroker::run_with_environment(directory, &mut command);
     assert_eq!(broker.default_partition_count(), 6);
-}
-
-/// The test runs in its own network namespace, where port 9092 is free.
-#[test]
-fn without_configuration_the_broker_listens_on_localhost_9092() {
-    skip_unless_barnabas!();
-    let mut probe = Command::new("unshare");
-    let probe = run("unshare", probe.args(["-rn", "true"]), b"", LIMIT);
-    if !probe.status.success() {
-        let reason = format!("no network namespaces are allowed: {}", probe.stderr);
-        return protocol_tests::skip(&reason);
-    }
-    let directory = tempfile::tempdir().unwrap();
-    let mut command = Command::new("unshare");
-    without_kafka_variables(&mut command)
-        .arg("-rn")
-        .arg(tools_dir().join("python/bin/python"))
-        .arg(tests_dir().join("python/alone.py"))
-        .arg(binary())
-        .current_dir(directory.path())
-        .env("HOME", directory.path())
-        .env("KAFKA_LOG_DIRS", directory.path().join("data"));
-    let output = run("alone.py", &mut command, b"", 2 * LIMIT);
-    let printed = output.expect_success().text();
-    let last = "a record came back from localhost:9092";
-    assert_eq!(printed.lines().last(), Some(last), "{printed}");
-}
-
-#[test]
-fn a_clean_stop_does_not_wait_for_pending_fetches() {
-    let mut broker = Broker::start();
-    let mut waiting = Connection::open(&broker);
-    waiting.create_topic("empty", 1);
-    let minute = fetch("empty", 0)
-        .with_max_wait_ms(60_000)
-        .with_min_bytes(1 << 20);
-    waiting.send(&frame(12, 1, &minute)).unwrap();
-    // The response to another client shows that the broker had time to receive the Fetch request.
-    Connection::open(&broker).check_api_versions();
-    let stopped_at = Instant::now();
-    broker.stop();
-    assert!(stopped_at.elapsed() < Duration::from_secs(20));
 }
 
 /// Runs the broker binary with these arguments until it ends.
@@ -523,4 +446,91 @@ fn assert_advertised(client: &mut Connection, host: &str, port: u16) {
     };
     let address = (*node.node_id, node.host.as_str(), node.port);
     assert_eq!(address, (1, host, i32::from(port)));
+}
+
+#[cfg(feature = "later-tiers")]
+mod second {
+    use super::*;
+
+    /// The `config/server.properties` of Apache Kafka 4.1, except for ports and directories.
+    #[test]
+    fn the_server_properties_of_apache_kafka_start_a_broker() {
+        skip_unless_barnabas!();
+        let port = free_port();
+        let controller_port = free_port();
+        let settings = format!(
+            "# A comment, and then as many blank lines as the stock file has.\n\n\
+             node.id=1\n\
+             controller.quorum.bootstrap.servers=localhost:{controller_port}\n\
+             listeners=PLAINTEXT://:{port},CONTROLLER://:{controller_port}\n\
+             inter.broker.listener.name=PLAINTEXT\n\
+             advertised.listeners=PLAINTEXT://localhost:{port},CONTROLLER://localhost:{controller_port}\n\
+             controller.listener.names=CONTROLLER\n\
+             listener.security.protocol.map=CONTROLLER:PLAINTEXT,PLAINTEXT:PLAINTEXT,SSL:SSL,SASL_PLAINTEXT:SASL_PLAINTEXT,SASL_SSL:SASL_SSL\n\
+             num.network.threads=3\nnum.io.threads=8\n\
+             socket.send.buffer.bytes=102400\nsocket.receive.buffer.bytes=102400\n\
+             socket.request.max.bytes=104857600\n\
+             num.partitions=1\nnum.recovery.threads.per.data.dir=1\n\
+             offsets.topic.replication.factor=1\n\
+             share.coordinator.state.topic.replication.factor=1\n\
+             share.coordinator.state.topic.min.isr=1\n\
+             transaction.state.log.replication.factor=1\n\
+             transaction.state.log.min.isr=1\n\
+             log.retention.hours=168\nlog.segment.bytes=1073741824\n\
+             log.retention.check.interval.ms=300000\n"
+        );
+        let broker = StartedBroker::new(&settings);
+        let mut client = Connection::open_to_port(port);
+        assert_advertised(&mut client, "localhost", port);
+        assert_eq!(broker.default_partition_count(), 1);
+        let lines = broker.process.lines();
+        assert!(!lines.iter().any(|line| is_fault(line)), "{lines:#?}");
+    }
+
+    /// The test runs in its own network namespace, where port 9092 is free.
+    #[test]
+    fn without_configuration_the_broker_listens_on_localhost_9092() {
+        skip_unless_barnabas!();
+        let mut probe = Command::new("unshare");
+        let probe = run("unshare", probe.args(["-rn", "true"]), b"", LIMIT);
+        if !probe.status.success() {
+            let reason = format!("no network namespaces are allowed: {}", probe.stderr);
+            return protocol_tests::skip(&reason);
+        }
+        let directory = tempfile::tempdir().unwrap();
+        let mut command = Command::new("unshare");
+        without_kafka_variables(&mut command)
+            .arg("-rn")
+            .arg(tools_dir().join("python/bin/python"))
+            .arg(tests_dir().join("python/alone.py"))
+            .arg(binary())
+            .current_dir(directory.path())
+            .env("HOME", directory.path())
+            .env("KAFKA_LOG_DIRS", directory.path().join("data"));
+        let output = run("alone.py", &mut command, b"", 2 * LIMIT);
+        let printed = output.expect_success().text();
+        let last = "a record came back from localhost:9092";
+        assert_eq!(printed.lines().last(), Some(last), "{printed}");
+    }
+}
+
+#[cfg(feature = "later-tiers")]
+mod release {
+    use super::*;
+
+    #[test]
+    fn a_clean_stop_does_not_wait_for_pending_fetches() {
+        let mut broker = Broker::start();
+        let mut waiting = Connection::open(&broker);
+        waiting.create_topic("empty", 1);
+        let minute = fetch("empty", 0)
+            .with_max_wait_ms(60_000)
+            .with_min_bytes(1 << 20);
+        waiting.send(&frame(12, 1, &minute)).unwrap();
+        // The response to another client shows that the broker had time to receive the Fetch request.
+        Connection::open(&broker).check_api_versions();
+        let stopped_at = Instant::now();
+        broker.stop();
+        assert!(stopped_at.elapsed() < Duration::from_secs(20));
+    }
 }

@@ -2,7 +2,11 @@
 //! a data directory of each, stored by `scripts/release-folder`.
 
 mod clusters;
-mod upgrades;
+
+#[cfg(feature = "later-tiers")]
+mod release {
+    mod upgrades;
+}
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -88,38 +92,6 @@ fn assert_format_is_kept(before: &BTreeMap<PathBuf, Vec<u8>>, after: &BTreeMap<P
     assert_eq!(format_versions(before), format_versions(after));
 }
 
-#[test]
-fn the_data_of_each_release_is_readable() {
-    for release in release_names() {
-        let expected = fs::read_to_string(releases_dir().join(format!("{release}.txt"))).unwrap();
-        let mut broker = broker_with_data_of(&release);
-        let before = contents_below(&broker.log_dir());
-        let kinds = match broker.kind() {
-            BrokerKind::Barnabas => &[
-                BrokerKind::Barnabas,
-                BrokerKind::Barnabas,
-                BrokerKind::ApacheKafka,
-            ][..],
-            BrokerKind::ApacheKafka => &[BrokerKind::ApacheKafka],
-        };
-        for kind in kinds {
-            broker.switch_to(*kind);
-            broker.restart();
-            let read = run_python_script("release_folder.py", &broker, &["read"]);
-            let read: BTreeSet<_> = read.lines().collect();
-            let expected: BTreeSet<_> = expected.lines().collect();
-            let lost: Vec<_> = expected.difference(&read).collect();
-            let new: Vec<_> = read.difference(&expected).collect();
-            assert!(
-                lost.is_empty() && new.is_empty(),
-                "{release}, {kind:?}\nlost: {lost:#?}\nnew: {new:#?}"
-            );
-            broker.stop();
-            assert_format_is_kept(&before, &contents_below(&broker.log_dir()));
-        }
-    }
-}
-
 /// Each option with its scope and default, and each metric with its type and labels, that any
 /// release had. The oldest come last.
 fn released_options_and_metrics() -> Vec<[String; 4]> {
@@ -137,59 +109,6 @@ fn run_barnabas(arguments: &[&str]) -> String {
     output.expect_success().text()
 }
 
-/// Sets each option to the first default that it had.
-#[test]
-fn the_options_of_each_release_are_supported() {
-    skip_unless_barnabas!();
-    keep_default_timeouts();
-    let printed = run_barnabas(&["options"]);
-    let mut broker = Broker::prepare(&[("no.such.option", "1")]);
-    let names = released_options_and_metrics();
-    let mut of_topic = Vec::new();
-    for name in &names {
-        let ["option", kind, name, default] = name.each_ref().map(String::as_str) else {
-            continue;
-        };
-        let row = format!("\n| `{name}` |");
-        assert!(printed.contains(&row), "the option {name} no longer exists");
-        // The test needs its own broker id and listener address.
-        let is_given = !default.starts_with('(') && !["broker.id", "listeners"].contains(&name);
-        match kind {
-            "broker" if is_given => broker.set_option(name, default),
-            "topic" if is_given => of_topic.push((name, default)),
-            _ => {}
-        }
-    }
-    broker.restart();
-    let lines = broker.process().lines();
-    let unknown = lines
-        .iter()
-        .filter_map(|line| line.split_once("unknown options, ignored: "));
-    let unknown: Vec<_> = unknown.map(|(_, names)| names).collect();
-    let is_expected = |names: &str| names.starts_with("no.such.option ") && !names.contains(',');
-    assert!(unknown.len() == 1 && is_expected(unknown[0]), "{unknown:?}");
-    topics::create_topic(&mut Connection::open(&broker), "all-options", &of_topic);
-}
-
-#[test]
-fn the_metrics_of_each_release_keep_their_names() {
-    skip_unless_barnabas!();
-    let mut broker = Broker::prepare(&[]);
-    let address = format!("127.0.0.1:{}", free_port());
-    broker.add_argument("--metrics");
-    broker.add_argument(&address);
-    broker.restart();
-    let client = start_python_script_at("metrics.py", &format!("http://{address}/metrics"), &[]);
-    assert!(client.wait_for_exit(LIMIT).success(), "{}", client.output());
-    let lines = client.lines();
-    let metrics = lines.iter().map(|line| type_name_and_label_names(line));
-    let metrics: BTreeSet<_> = metrics.collect();
-    for name in released_options_and_metrics() {
-        let is_there = name[0] != "metric" || metrics.contains(&name[1..].join(" "));
-        assert!(is_there, "{name:?} is not in {metrics:#?}");
-    }
-}
-
 /// The type, name and label names of a metric.
 fn type_name_and_label_names(sample: &str) -> String {
     let words: Vec<_> = sample.split(' ').collect();
@@ -200,23 +119,116 @@ fn type_name_and_label_names(sample: &str) -> String {
     format!("{} {} {}", words[0], words[1], labels.join(","))
 }
 
-#[test]
-fn the_command_line_of_the_first_release_is_supported() {
-    skip_unless_barnabas!();
-    for arguments in [
-        &["--help"][..],
-        &["-h"],
-        &["help"],
-        &["help", "start"],
-        &["help", "options"],
-        &["start", "--help"],
-        &["start", "-h"],
-        &["options", "--help"],
-    ] {
-        let printed = run_barnabas(arguments);
-        assert!(printed.contains("Usage: barnabas"), "{arguments:?}");
+#[cfg(feature = "later-tiers")]
+mod second {
+    use super::*;
+
+    #[test]
+    fn the_data_of_each_release_is_readable() {
+        for release in release_names() {
+            let expected =
+                fs::read_to_string(releases_dir().join(format!("{release}.txt"))).unwrap();
+            let mut broker = broker_with_data_of(&release);
+            let before = contents_below(&broker.log_dir());
+            let kinds = match broker.kind() {
+                BrokerKind::Barnabas => &[
+                    BrokerKind::Barnabas,
+                    BrokerKind::Barnabas,
+                    BrokerKind::ApacheKafka,
+                ][..],
+                BrokerKind::ApacheKafka => &[BrokerKind::ApacheKafka],
+            };
+            for kind in kinds {
+                broker.switch_to(*kind);
+                broker.restart();
+                let read = run_python_script("release_folder.py", &broker, &["read"]);
+                let read: BTreeSet<_> = read.lines().collect();
+                let expected: BTreeSet<_> = expected.lines().collect();
+                let lost: Vec<_> = expected.difference(&read).collect();
+                let new: Vec<_> = read.difference(&expected).collect();
+                assert!(
+                    lost.is_empty() && new.is_empty(),
+                    "{release}, {kind:?}\nlost: {lost:#?}\nnew: {new:#?}"
+                );
+                broker.stop();
+                assert_format_is_kept(&before, &contents_below(&broker.log_dir()));
+            }
+        }
     }
-    for flag in ["--version", "-V"] {
-        assert!(run_barnabas(&[flag]).starts_with("barnabas "), "{flag}");
+
+    /// Sets each option to the first default that it had.
+    #[test]
+    fn the_options_of_each_release_are_supported() {
+        skip_unless_barnabas!();
+        keep_default_timeouts();
+        let printed = run_barnabas(&["options"]);
+        let mut broker = Broker::prepare(&[("no.such.option", "1")]);
+        let names = released_options_and_metrics();
+        let mut of_topic = Vec::new();
+        for name in &names {
+            let ["option", kind, name, default] = name.each_ref().map(String::as_str) else {
+                continue;
+            };
+            let row = format!("\n| `{name}` |");
+            assert!(printed.contains(&row), "the option {name} no longer exists");
+            // The test needs its own broker id and listener address.
+            let is_given = !default.starts_with('(') && !["broker.id", "listeners"].contains(&name);
+            match kind {
+                "broker" if is_given => broker.set_option(name, default),
+                "topic" if is_given => of_topic.push((name, default)),
+                _ => {}
+            }
+        }
+        broker.restart();
+        let lines = broker.process().lines();
+        let unknown = lines
+            .iter()
+            .filter_map(|line| line.split_once("unknown options, ignored: "));
+        let unknown: Vec<_> = unknown.map(|(_, names)| names).collect();
+        let is_expected =
+            |names: &str| names.starts_with("no.such.option ") && !names.contains(',');
+        assert!(unknown.len() == 1 && is_expected(unknown[0]), "{unknown:?}");
+        topics::create_topic(&mut Connection::open(&broker), "all-options", &of_topic);
+    }
+
+    #[test]
+    fn the_metrics_of_each_release_keep_their_names() {
+        skip_unless_barnabas!();
+        let mut broker = Broker::prepare(&[]);
+        let address = format!("127.0.0.1:{}", free_port());
+        broker.add_argument("--metrics");
+        broker.add_argument(&address);
+        broker.restart();
+        let client =
+            start_python_script_at("metrics.py", &format!("http://{address}/metrics"), &[]);
+        assert!(client.wait_for_exit(LIMIT).success(), "{}", client.output());
+        let lines = client.lines();
+        let metrics = lines.iter().map(|line| type_name_and_label_names(line));
+        let metrics: BTreeSet<_> = metrics.collect();
+        for name in released_options_and_metrics() {
+            let is_there = name[0] != "metric" || metrics.contains(&name[1..].join(" "));
+            assert!(is_there, "{name:?} is not in {metrics:#?}");
+        }
+    }
+
+    #[test]
+    fn the_command_line_of_the_first_release_is_supported() {
+        skip_unless_barnabas!();
+        for arguments in [
+            &["--help"][..],
+            &["-h"],
+            &["help"],
+            &["help", "start"],
+            &["help", "options"],
+            &["start", "--help"],
+            &["start", "-h"],
+            &["options", "--help"],
+        ] {
+            let printed = run_barnabas(arguments);
+            assert!(printed.contains("Usage: barnabas"), "{arguments:?}");
+        }
+        for flag in ["--version", "-V"] {
+            assert!(run_barnabas(&[flag]).starts_with("barnabas "), "{flag}");
+        }
     }
 }

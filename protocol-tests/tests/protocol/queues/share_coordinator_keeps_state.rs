@@ -368,51 +368,6 @@ fn describe_options(it: &mut Recorder) {
 }
 
 #[test]
-fn all_replicas_are_pruned_and_keep_the_state_through_failovers() {
-    skip_unless_barnabas!();
-    let mut cluster =
-        Cluster::start_three_brokers(&[&QUICK_PRUNING[..], &[SHORT_SESSION]].concat());
-    let topic_id = cluster.create_topic("jobs", 2, 3, &[]);
-    let idle = Share(topic_id, 0);
-    let busy = Share(topic_id, 1);
-    let mut leader = find_coordinator(&mut cluster.connect(1), SHARE, &idle.key());
-    cluster.wait_until_in_sync(STATE_TOPIC);
-    idle.begin(&mut cluster.connect(leader), 77);
-    busy.begin(&mut cluster.connect(leader), 0);
-    for round in 1..=2 {
-        let mut client = cluster.connect(leader);
-        for start in round * 20 - 19..=round * 20 {
-            let request = busy.write([3, 0], start, &[(start + 100, start + 100, 2, 1)]);
-            assert_eq!(
-                client.call(0, &request).results[0].partitions[0].error_code,
-                0
-            );
-        }
-        for id in cluster.running_brokers() {
-            cluster.wait_until("a replica has only the two snapshots", || {
-                let replica = cluster.replica(id, STATE_TOPIC);
-                replica.is_some_and(|it| {
-                    it.log_start_offset > round * 20 && it.log_end_offset - it.log_start_offset == 2
-                })
-            });
-        }
-        cluster.kill(leader);
-        cluster.restart(leader);
-        let before = leader;
-        leader = cluster.wait_for_partitions(STATE_TOPIC, |it| {
-            it[0].leader != before && it[0].isr.len() == 3
-        })[0]
-            .leader;
-        let mut client = cluster.connect(leader);
-        assert_eq!(idle.state(&mut client), (77, Vec::new()));
-        assert_eq!(
-            busy.state(&mut client),
-            (round * 20, vec![(101, 100 + round * 20, 2, 1)])
-        );
-    }
-}
-
-#[test]
 fn a_node_without_configuration_creates_the_topic_at_first_use_and_forgets_deleted_topics() {
     skip_unless_barnabas!();
     let (broker, metrics) = MetricsEndpoint::start(&QUICK_PRUNING);
@@ -513,4 +468,55 @@ fn retention_deletes_no_share_state() {
         wait_until("retention has run", || client.start_offset("jobs") == end);
     }
     assert_eq!(client.start_offset(STATE_TOPIC), 0);
+}
+
+#[cfg(feature = "later-tiers")]
+mod second {
+    use super::*;
+
+    #[test]
+    fn all_replicas_are_pruned_and_keep_the_state_through_failovers() {
+        skip_unless_barnabas!();
+        let mut cluster =
+            Cluster::start_three_brokers(&[&QUICK_PRUNING[..], &[SHORT_SESSION]].concat());
+        let topic_id = cluster.create_topic("jobs", 2, 3, &[]);
+        let idle = Share(topic_id, 0);
+        let busy = Share(topic_id, 1);
+        let mut leader = find_coordinator(&mut cluster.connect(1), SHARE, &idle.key());
+        cluster.wait_until_in_sync(STATE_TOPIC);
+        idle.begin(&mut cluster.connect(leader), 77);
+        busy.begin(&mut cluster.connect(leader), 0);
+        for round in 1..=2 {
+            let mut client = cluster.connect(leader);
+            for start in round * 20 - 19..=round * 20 {
+                let request = busy.write([3, 0], start, &[(start + 100, start + 100, 2, 1)]);
+                assert_eq!(
+                    client.call(0, &request).results[0].partitions[0].error_code,
+                    0
+                );
+            }
+            for id in cluster.running_brokers() {
+                cluster.wait_until("a replica has only the two snapshots", || {
+                    let replica = cluster.replica(id, STATE_TOPIC);
+                    replica.is_some_and(|it| {
+                        it.log_start_offset > round * 20
+                            && it.log_end_offset - it.log_start_offset == 2
+                    })
+                });
+            }
+            cluster.kill(leader);
+            cluster.restart(leader);
+            let before = leader;
+            leader = cluster.wait_for_partitions(STATE_TOPIC, |it| {
+                it[0].leader != before && it[0].isr.len() == 3
+            })[0]
+                .leader;
+            let mut client = cluster.connect(leader);
+            assert_eq!(idle.state(&mut client), (77, Vec::new()));
+            assert_eq!(
+                busy.state(&mut client),
+                (round * 20, vec![(101, 100 + round * 20, 2, 1)])
+            );
+        }
+    }
 }

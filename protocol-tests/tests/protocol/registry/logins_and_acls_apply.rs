@@ -143,33 +143,6 @@ pub(crate) fn broker_with_certificates() -> Broker {
 }
 
 #[test]
-fn a_certificate_is_a_login() {
-    skip_unless_barnabas!();
-    let mut broker = broker_with_certificates();
-    let registry = Registry::enable(&mut broker);
-    broker.restart();
-    registry.wait_until_open();
-    let status = |scheme: &str, options: &[&str]| {
-        let mut curl = Command::new("curl");
-        curl.current_dir(broker.tls_directory()).args([
-            "-s",
-            "--noproxy",
-            "*",
-            "--cacert",
-            "ca.pem",
-            "-o/dev/null",
-            "-w%{http_code}",
-        ]);
-        let url = format!("{scheme}://{}/subjects/s/versions", registry.address);
-        run("curl", curl.args(options).arg(url), b"", LIMIT).text()
-    };
-    assert_eq!(status("http", &[]), "400");
-    assert_eq!(status("https", &[]), "401");
-    assert_eq!(status("https", &["--cert", "client.pem"]), "403");
-    broker.wait_for_log("Principal = User:CN=client");
-}
-
-#[test]
 fn silent_connections_do_not_cut_off_a_request() {
     use std::io::{Read, Write};
     use std::net::TcpStream;
@@ -230,4 +203,36 @@ fn a_verified_password_is_cheap_until_its_credential_changes() {
     let request = AlterUserScramCredentialsRequest::default().with_deletions(vec![deletion]);
     assert_eq!(client.call(0, &request).results[0].error_code, 0);
     assert_eq!((code(&first), code(&second)), (401, 401));
+}
+
+#[cfg(feature = "later-tiers")]
+mod second {
+    use super::*;
+
+    #[test]
+    fn a_certificate_is_a_login() {
+        skip_unless_barnabas!();
+        let mut broker = broker_with_certificates();
+        let registry = Registry::enable(&mut broker);
+        broker.restart();
+        registry.wait_until_open();
+        let status = |scheme: &str, options: &[&str]| {
+            let mut curl = Command::new("curl");
+            curl.current_dir(broker.tls_directory()).args([
+                "-s",
+                "--noproxy",
+                "*",
+                "--cacert",
+                "ca.pem",
+                "-o/dev/null",
+                "-w%{http_code}",
+            ]);
+            let url = format!("{scheme}://{}/subjects/s/versions", registry.address);
+            run("curl", curl.args(options).arg(url), b"", LIMIT).text()
+        };
+        assert_eq!(status("http", &[]), "400");
+        assert_eq!(status("https", &[]), "401");
+        assert_eq!(status("https", &["--cert", "client.pem"]), "403");
+        broker.wait_for_log("Principal = User:CN=client");
+    }
 }

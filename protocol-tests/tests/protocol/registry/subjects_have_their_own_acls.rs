@@ -174,11 +174,16 @@ fn a_file_of_resources_grants_a_prefix() {
     assert_eq!(register(&ann, "shop/common.proto", "Money", &[]), 0);
 }
 
-#[test]
-fn kafkas_tool_grants_a_prefix() {
-    skip_unless_barnabas!();
-    let (broker, [_, ann, ..]) = start(&[]);
-    let line = "--add --allow-principal User:ann --operation Write --topic _schemas:shop/ --resource-pattern-type prefixed";
-    run_tool(&broker, "kafka-acls", &Vec::from_iter(line.split(' ')));
-    assert_eq!(register(&ann, "shop/common.proto", "Money", &[]), 0);
+#[cfg(feature = "later-tiers")]
+mod second {
+    use super::*;
+
+    #[test]
+    fn kafkas_tool_grants_a_prefix() {
+        skip_unless_barnabas!();
+        let (broker, [_, ann, ..]) = start(&[]);
+        let line = "--add --allow-principal User:ann --operation Write --topic _schemas:shop/ --resource-pattern-type prefixed";
+        run_tool(&broker, "kafka-acls", &Vec::from_iter(line.split(' ')));
+        assert_eq!(register(&ann, "shop/common.proto", "Money", &[]), 0);
+    }
 }

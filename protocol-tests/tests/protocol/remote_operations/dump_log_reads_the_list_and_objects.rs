@@ -69,23 +69,6 @@ fn each_record_of_the_list_is_decoded() {
 }
 
 #[test]
-fn the_list_is_printed_as_by_kafkas_tool() {
-    skip_unless_barnabas!();
-    let mut broker = start_with_store(&[]);
-    create_copied_topic(&broker, "t", 2);
-    delete_in_steps(&broker, "t");
-    // A running broker could add a mark to the list after only one of the tools has read it.
-    broker.stop();
-    let steps = [step(&format!(
-        "kafka-dump-log --files {} {DECODER}",
-        files_of_list(&broker)
-    ))];
-    assert_same_output_for(&broker, &mut StockTools::start(), &steps, |_, text| {
-        text.to_owned()
-    });
-}
-
-#[test]
 fn an_object_is_printed_like_its_segment() {
     skip_unless_barnabas!();
     let broker = start_with_store(&[]);
@@ -94,5 +77,27 @@ fn an_object_is_printed_like_its_segment() {
     let payload = format!("payload: {}\n", "x".repeat(600));
     for expected in ["\nLog starting offset: 1\n", "\n| offset: 1 ", &payload] {
         assert!(text.contains(expected), "{text}");
+    }
+}
+
+#[cfg(feature = "later-tiers")]
+mod second {
+    use super::*;
+
+    #[test]
+    fn the_list_is_printed_as_by_kafkas_tool() {
+        skip_unless_barnabas!();
+        let mut broker = start_with_store(&[]);
+        create_copied_topic(&broker, "t", 2);
+        delete_in_steps(&broker, "t");
+        // A running broker could add a mark to the list after only one of the tools has read it.
+        broker.stop();
+        let steps = [step(&format!(
+            "kafka-dump-log --files {} {DECODER}",
+            files_of_list(&broker)
+        ))];
+        assert_same_output_for(&broker, &mut StockTools::start(), &steps, |_, text| {
+            text.to_owned()
+        });
     }
 }

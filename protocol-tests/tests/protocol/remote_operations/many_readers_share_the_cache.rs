@@ -18,13 +18,6 @@ fn readers_of_8_partitions_with_a_small_cache() {
     assert_records_are_downloaded_once(8, 100_000, &[(CACHE_BYTES, "5000000")]);
 }
 
-#[test]
-fn readers_of_400_partitions_with_the_default_cache() {
-    skip_unless_barnabas!();
-    let rounds = ("remote.log.manager.task.interval.ms", "1000");
-    assert_records_are_downloaded_once(400, 400_000, &[rounds]);
-}
-
 fn assert_records_are_downloaded_once(
     partitions: i32,
     value_bytes: usize,
@@ -100,4 +93,16 @@ fn read(broker: &Broker, client: &mut Connection, index: i32, offset: u8) -> Res
         result.is_some()
     });
     result.unwrap()
+}
+
+#[cfg(feature = "later-tiers")]
+mod release_alone {
+    use super::*;
+
+    #[test]
+    fn readers_of_400_partitions_with_the_default_cache() {
+        skip_unless_barnabas!();
+        let rounds = ("remote.log.manager.task.interval.ms", "1000");
+        assert_records_are_downloaded_once(400, 400_000, &[rounds]);
+    }
 }

@@ -4,24 +4,27 @@
 macro_rules! start_minio {
     () => {{
         protocol_tests::skip_unless_barnabas!();
-        let Some(minio) = super::minio::Minio::start() else {
+        let Some(minio) = protocol_tests::minio::Minio::start() else {
             return protocol_tests::skip("MinIO is not installed");
         };
         minio
     }};
 }
 
-use protocol_tests::minio;
-
 mod proxy;
 mod topic;
 
-mod a_failing_bucket_costs_no_record;
-mod brokers_agree_on_their_store;
-mod killed_nodes_lose_no_remote_record;
-mod many_partitions_share_a_bucket;
-mod other_servers_work;
-mod remote_storage_is_cheap;
-mod roles_give_keys;
-mod tiered_topics_match_kafka;
-mod wrong_options_are_named;
+mod second {
+    mod a_failing_bucket_costs_no_record;
+    mod brokers_agree_on_their_store;
+    mod killed_nodes_lose_no_remote_record;
+    mod many_partitions_share_a_bucket;
+    mod other_servers_work;
+    mod roles_give_keys;
+    mod tiered_topics_match_kafka;
+    mod wrong_options_are_named;
+}
+
+mod release_alone {
+    mod remote_storage_is_cheap;
+}

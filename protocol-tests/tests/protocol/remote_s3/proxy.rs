@@ -6,10 +6,9 @@ use std::sync::{Arc, Condvar, Mutex};
 use std::thread;
 use std::time::Duration;
 
+use protocol_tests::minio::Minio;
 use protocol_tests::ports::free_port;
 use protocol_tests::wait::{pause, wait_until};
-
-use super::minio::Minio;
 
 #[derive(Clone, Copy)]
 pub(super) enum Trouble {

@@ -22,57 +22,6 @@ use protocol_tests::{Broker, BrokerKind, skip_unless_barnabas};
 
 const LIMIT: Duration = Duration::from_secs(60);
 
-#[test]
-fn invalid_requests_close_the_connection_and_are_logged_once() {
-    let broker = Broker::start();
-    let get = b"GET / HTTP/1.1\r\nHost: localhost\r\n\r\n";
-    let tls_hello = b"\x16\x03\x01\x02\x00\x01\x00\x01\xfc\x03\x03\x41";
-    // Headers that end too early, and one whose client id is longer than the frame.
-    let cut_headers: [&[u8]; 6] = [
-        &[],
-        &[0, 3],
-        &[0, 3, 0, 9],
-        &[0, 3, 0, 9, 0, 0],
-        &[0, 3, 0, 9, 0, 0, 0, 1, 0, 9, b'a'],
-        &[0, 3, 0, 9, 0, 0, 0, 1, 0x7f, 0xff, b'a', b'b'],
-    ];
-    let length = |length: i32| length.to_be_bytes().to_vec();
-    let old_produce = [0, 1, 0, 0, 0, 9, 0, 0, 0, 0];
-    let cases = [
-        ("an unknown api key", raw_frame(999, 0, false, &[])),
-        ("a negative api key", raw_frame(-1, 0, false, &[])),
-        ("a version too new", raw_frame(3, 99, true, &[0; 4])),
-        ("a version too old", raw_frame(0, 0, false, &old_produce)),
-        ("a negative version", raw_frame(3, -1, false, &[0; 4])),
-        ("a negative length", length(-1)),
-        ("the smallest length", length(i32::MIN)),
-        ("the largest length", length(i32::MAX)),
-        (
-            "a length above socket.request.max.bytes",
-            length(104_857_601),
-        ),
-        ("an HTTP request", get.to_vec()),
-        ("a TLS greeting", tls_hello.to_vec()),
-    ];
-    let cases = cases
-        .map(|(what, bytes)| (what.to_owned(), bytes))
-        .into_iter();
-    let cut_headers = cut_headers.map(|bytes| {
-        let what = format!("the header {bytes:02x?}");
-        (what, with_length_prefix(bytes))
-    });
-
-    for (what, bytes) in cases.chain(cut_headers) {
-        let mut connection = Connection::open(&broker);
-        let peer = connection.local_address();
-        let from = broker.process().lines().len();
-        connection.send(&bytes).unwrap();
-        connection.expect_closed(&what);
-        assert_logged_once(&broker, from, peer, &what);
-    }
-    check_normal_client_is_served(&broker);
-}
-
 /// The broker has logged one line about this client, with the listener and a reason.
 #[track_caller]
 fn assert_logged_once(broker: &Broker, from: usize, peer: SocketAddr, what: &str) {
@@ -99,69 +48,6 @@ fn assert_logged_once(broker: &Broker, from: usize, peer: SocketAddr, what: &str
     let mut about = process.lines().split_off(from);
     about.retain(|line| line.contains(&peer));
     assert_eq!(about.len(), 1, "after {what}: {about:#?}");
-}
-
-#[test]
-fn small_requests_with_huge_array_lengths_allocate_little_memory() {
-    let broker = Broker::start();
-    Connection::open(&broker).create_topic("there", 1);
-    check_normal_client_is_served(&broker);
-    let before = broker.anonymous_bytes();
-
-    let huge_compact = [0xff, 0xff, 0xff, 0xff, 0x0f];
-    let huge = [0x7f, 0xff, 0xff, 0xff];
-    let produce_body = [&[0, 0, 0, 0, 0, 0, 0][..], &huge_compact].concat();
-    let fetch_body = [&[0; 26][..], &huge_compact].concat();
-    let families: [(i16, std::ops::RangeInclusive<i16>, bool, &[u8]); 7] = [
-        (3, 9..=13, true, &huge_compact),
-        (3, 0..=8, false, &huge),
-        (19, 5..=7, true, &huge_compact),
-        (20, 6..=6, true, &huge_compact),
-        (32, 4..=4, true, &huge_compact),
-        (0, 9..=12, true, &produce_body),
-        (1, 12..=17, true, &fetch_body),
-    ];
-    for (key, versions, flexible, body) in families {
-        for version in versions {
-            for _ in 0..8 {
-                let mut connection = Connection::open(&broker);
-                let request = raw_frame(key, version, flexible, body);
-                connection.send(&request).unwrap();
-                connection.expect_closed(&format!("api {key} v{version} with {body:02x?}"));
-            }
-            assert!(
-                broker.is_alive(),
-                "API {key} v{version}\n{}",
-                broker.last_output()
-            );
-        }
-    }
-
-    broker.check_memory_growth(before);
-    check_normal_client_is_served(&broker);
-}
-
-#[test]
-fn every_truncated_request_is_rejected() {
-    let broker = Broker::start();
-    Connection::open(&broker).create_topic("there", 1);
-    let before = broker.anonymous_bytes();
-
-    let values: [&[u8]; 2] = [b"one", b"two"];
-    send_truncated_requests(&broker, 9, &produce("there", -1, &values));
-    send_truncated_requests(&broker, 12, &fetch("there", 0));
-    send_truncated_requests(&broker, 9, &metadata("there"));
-    send_truncated_requests(&broker, 12, &metadata("there"));
-    send_truncated_requests(&broker, 7, &create_topics("here", 1));
-    send_truncated_requests(&broker, 7, &list_offsets("there", 0, -1));
-
-    broker.check_memory_growth(before);
-    // No truncated request had an effect.
-    let mut connection = Connection::open(&broker);
-    assert_eq!(connection.end_offset("there", 0), 0, "nothing was appended");
-    let response = connection.call(12, &metadata("here"));
-    assert_eq!(response.topics[0].error_code, 3, "no topic was created");
-    check_normal_client_is_served(&broker);
 }
 
 fn send_truncated_requests<R: Request>(broker: &Broker, version: i16, request: &R) {
@@ -277,28 +163,6 @@ fn large_requests_of_any_api_are_accepted() {
     assert_ne!(client.call(3, &sync).error_code, 0, "nobody is a member");
 }
 
-/// Two bytes of this request need 72 bytes when decoded.
-#[test]
-fn a_large_request_with_millions_of_fields_is_rejected() {
-    skip_unless_barnabas!();
-    let broker = Broker::start();
-    check_normal_client_is_served(&broker);
-    let pid = broker.process().pid();
-    let before = peak_resident_bytes(pid).unwrap();
-    let names = 30_000_000_i32;
-    let mut body = names.to_be_bytes().to_vec();
-    body.resize(4 + 2 * 30_000_000, 0);
-    for _ in 0..3 {
-        let mut connection = Connection::open(&broker);
-        connection.send(&raw_frame(3, 0, false, &body)).unwrap();
-        connection.expect_closed("30 million topics without a name");
-    }
-    let grown = peak_resident_bytes(pid).unwrap() - before;
-    println!("{} MiB at most for a request of 60 MB", grown >> 20);
-    assert!(grown < 400 << 20, "{grown} bytes");
-    check_normal_client_is_served(&broker);
-}
-
 /// Checks that the broker still serves a normal client.
 fn check_normal_client_is_served(broker: &Broker) {
     kcat_with_input(broker, &["-P", "-t", "normal"], b"still here");
@@ -310,4 +174,150 @@ fn check_normal_client_is_served(broker: &Broker) {
     let mut connection = Connection::open(broker);
     connection.check_api_versions();
     assert_eq!(connection.topic_id_and_partition_count("normal").1, 1);
+}
+
+#[cfg(feature = "later-tiers")]
+mod second {
+    use super::*;
+
+    #[test]
+    fn invalid_requests_close_the_connection_and_are_logged_once() {
+        let broker = Broker::start();
+        let get = b"GET / HTTP/1.1\r\nHost: localhost\r\n\r\n";
+        let tls_hello = b"\x16\x03\x01\x02\x00\x01\x00\x01\xfc\x03\x03\x41";
+        // Headers that end too early, and one whose client id is longer than the frame.
+        let cut_headers: [&[u8]; 6] = [
+            &[],
+            &[0, 3],
+            &[0, 3, 0, 9],
+            &[0, 3, 0, 9, 0, 0],
+            &[0, 3, 0, 9, 0, 0, 0, 1, 0, 9, b'a'],
+            &[0, 3, 0, 9, 0, 0, 0, 1, 0x7f, 0xff, b'a', b'b'],
+        ];
+        let length = |length: i32| length.to_be_bytes().to_vec();
+        let old_produce = [0, 1, 0, 0, 0, 9, 0, 0, 0, 0];
+        let cases = [
+            ("an unknown api key", raw_frame(999, 0, false, &[])),
+            ("a negative api key", raw_frame(-1, 0, false, &[])),
+            ("a version too new", raw_frame(3, 99, true, &[0; 4])),
+            ("a version too old", raw_frame(0, 0, false, &old_produce)),
+            ("a negative version", raw_frame(3, -1, false, &[0; 4])),
+            ("a negative length", length(-1)),
+            ("the smallest length", length(i32::MIN)),
+            ("the largest length", length(i32::MAX)),
+            (
+                "a length above socket.request.max.bytes",
+                length(104_857_601),
+            ),
+            ("an HTTP request", get.to_vec()),
+            ("a TLS greeting", tls_hello.to_vec()),
+        ];
+        let cases = cases
+            .map(|(what, bytes)| (what.to_owned(), bytes))
+            .into_iter();
+        let cut_headers = cut_headers.map(|bytes| {
+            let what = format!("the header {bytes:02x?}");
+            (what, with_length_prefix(bytes))
+        });
+
+        for (what, bytes) in cases.chain(cut_headers) {
+            let mut connection = Connection::open(&broker);
+            let peer = connection.local_address();
+            let from = broker.process().lines().len();
+            connection.send(&bytes).unwrap();
+            connection.expect_closed(&what);
+            assert_logged_once(&broker, from, peer, &what);
+        }
+        check_normal_client_is_served(&broker);
+    }
+
+    #[test]
+    fn small_requests_with_huge_array_lengths_allocate_little_memory() {
+        let broker = Broker::start();
+        Connection::open(&broker).create_topic("there", 1);
+        check_normal_client_is_served(&broker);
+        let before = broker.anonymous_bytes();
+
+        let huge_compact = [0xff, 0xff, 0xff, 0xff, 0x0f];
+        let huge = [0x7f, 0xff, 0xff, 0xff];
+        let produce_body = [&[0, 0, 0, 0, 0, 0, 0][..], &huge_compact].concat();
+        let fetch_body = [&[0; 26][..], &huge_compact].concat();
+        let families: [(i16, std::ops::RangeInclusive<i16>, bool, &[u8]); 7] = [
+            (3, 9..=13, true, &huge_compact),
+            (3, 0..=8, false, &huge),
+            (19, 5..=7, true, &huge_compact),
+            (20, 6..=6, true, &huge_compact),
+            (32, 4..=4, true, &huge_compact),
+            (0, 9..=12, true, &produce_body),
+            (1, 12..=17, true, &fetch_body),
+        ];
+        for (key, versions, flexible, body) in families {
+            for version in versions {
+                for _ in 0..8 {
+                    let mut connection = Connection::open(&broker);
+                    let request = raw_frame(key, version, flexible, body);
+                    connection.send(&request).unwrap();
+                    connection.expect_closed(&format!("api {key} v{version} with {body:02x?}"));
+                }
+                assert!(
+                    broker.is_alive(),
+                    "API {key} v{version}\n{}",
+                    broker.last_output()
+                );
+            }
+        }
+
+        broker.check_memory_growth(before);
+        check_normal_client_is_served(&broker);
+    }
+
+    #[test]
+    fn every_truncated_request_is_rejected() {
+        let broker = Broker::start();
+        Connection::open(&broker).create_topic("there", 1);
+        let before = broker.anonymous_bytes();
+
+        let values: [&[u8]; 2] = [b"one", b"two"];
+        send_truncated_requests(&broker, 9, &produce("there", -1, &values));
+        send_truncated_requests(&broker, 12, &fetch("there", 0));
+        send_truncated_requests(&broker, 9, &metadata("there"));
+        send_truncated_requests(&broker, 12, &metadata("there"));
+        send_truncated_requests(&broker, 7, &create_topics("here", 1));
+        send_truncated_requests(&broker, 7, &list_offsets("there", 0, -1));
+
+        broker.check_memory_growth(before);
+        // No truncated request had an effect.
+        let mut connection = Connection::open(&broker);
+        assert_eq!(connection.end_offset("there", 0), 0, "nothing was appended");
+        let response = connection.call(12, &metadata("here"));
+        assert_eq!(response.topics[0].error_code, 3, "no topic was created");
+        check_normal_client_is_served(&broker);
+    }
+}
+
+#[cfg(feature = "later-tiers")]
+mod release {
+    use super::*;
+
+    /// Two bytes of this request need 72 bytes when decoded.
+    #[test]
+    fn a_large_request_with_millions_of_fields_is_rejected() {
+        skip_unless_barnabas!();
+        let broker = Broker::start();
+        check_normal_client_is_served(&broker);
+        let pid = broker.process().pid();
+        let before = peak_resident_bytes(pid).unwrap();
+        let names = 30_000_000_i32;
+        let mut body = names.to_be_bytes().to_vec();
+        body.resize(4 + 2 * 30_000_000, 0);
+        for _ in 0..3 {
+            let mut connection = Connection::open(&broker);
+            connection.send(&raw_frame(3, 0, false, &body)).unwrap();
+            connection.expect_closed("30 million topics without a name");
+        }
+        let grown = peak_resident_bytes(pid).unwrap() - before;
+        println!("{} MiB at most for a request of 60 MB", grown >> 20);
+        assert!(grown < 400 << 20, "{grown} bytes");
+        check_normal_client_is_served(&broker);
+    }
 }

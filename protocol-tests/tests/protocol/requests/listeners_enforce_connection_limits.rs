@@ -138,71 +138,6 @@ fn the_limit_of_an_ip_address_overrides_the_default() {
 }
 
 #[test]
-fn the_rate_of_new_connections_is_limited() {
-    let broker =
-        Broker::start_with(&[("listener.name.plaintext.max.connection.creation.rate", "5")]);
-    // The rate is averaged over ten seconds, so only the last twenty connections are delayed.
-    let start = Instant::now();
-    let _kept = accepted_connections(broker.port(), 70);
-    assert!(start.elapsed() > Duration::from_secs(3));
-}
-
-#[test]
-fn a_connection_is_closed_after_the_idle_limit() {
-    let broker = Broker::start_with(&[
-        ("connections.max.idle.ms", "6000"),
-        ("connection.failed.authentication.delay.ms", "0"),
-    ]);
-    let start = Instant::now();
-    // The busy connection is the older one, so that only its requests keep it open.
-    let mut busy = accepted_connection(broker.port());
-    let idle = accepted_connection(broker.port());
-    let watch = std::thread::spawn(move || {
-        idle.expect_closed("silence");
-        start.elapsed()
-    });
-    while !watch.is_finished() {
-        busy.check_api_versions();
-        assert!(busy.is_silent(Duration::from_millis(100)));
-    }
-    let closed_after = watch.join().unwrap();
-    let expected = Duration::from_millis(5900)..Duration::from_secs(20);
-    assert!(expected.contains(&closed_after), "{closed_after:?}");
-    busy.check_api_versions();
-}
-
-#[test]
-fn a_client_that_reads_slowly_is_not_idle() {
-    let broker = Broker::start_with(&[
-        ("connections.max.idle.ms", "6000"),
-        ("connection.failed.authentication.delay.ms", "0"),
-    ]);
-    let mut client = Connection::open(&broker);
-    client.create_topic_with_leaders("slow", 1);
-    let value = vec![7; 1_000_000];
-    for _ in 0..30 {
-        client.produce("slow", 1, &[&value]);
-    }
-    // Reading this response takes twelve seconds, twice the idle limit of a connection.
-    let mut reader = TcpStream::connect(("127.0.0.1", broker.port())).unwrap();
-    reader.write_all(&frame(12, 1, &fetch("slow", 0))).unwrap();
-    let mut size = [0; 4];
-    reader.read_exact(&mut size).unwrap();
-    let size = u32::from_be_bytes(size) as usize;
-    assert!(size > 30_000_000);
-    let mut piece = vec![0; size / 20];
-    for _ in 0..20 {
-        reader.read_exact(&mut piece).unwrap();
-        pause(Duration::from_millis(600));
-    }
-    reader.read_exact(&mut piece[..size % 20]).unwrap();
-    // The connection is still open and accepts another request.
-    let question = frame(0, 2, &ApiVersionsRequest::default());
-    reader.write_all(&question).unwrap();
-    reader.read_exact(&mut [0; 4]).unwrap();
-}
-
-#[test]
 fn large_requests_share_a_memory_limit_and_all_succeed() {
     let broker = Broker::start_with(&[
         ("socket.request.max.bytes", "2000000"),
@@ -267,4 +202,79 @@ fn sockets_are_not_read_while_requests_use_all_memory() {
     stuck[0].send(&whole[500_000..]).unwrap();
     assert!(stuck[0].receive().unwrap().is_some());
     assert!(client.receive().unwrap().is_some());
+}
+
+#[cfg(feature = "later-tiers")]
+mod second {
+    use super::*;
+
+    #[test]
+    fn the_rate_of_new_connections_is_limited() {
+        let broker =
+            Broker::start_with(&[("listener.name.plaintext.max.connection.creation.rate", "5")]);
+        // The rate is averaged over ten seconds, so only the last twenty connections are delayed.
+        let start = Instant::now();
+        let _kept = accepted_connections(broker.port(), 70);
+        assert!(start.elapsed() > Duration::from_secs(3));
+    }
+
+    #[test]
+    fn a_client_that_reads_slowly_is_not_idle() {
+        let broker = Broker::start_with(&[
+            ("connections.max.idle.ms", "6000"),
+            ("connection.failed.authentication.delay.ms", "0"),
+        ]);
+        let mut client = Connection::open(&broker);
+        client.create_topic_with_leaders("slow", 1);
+        let value = vec![7; 1_000_000];
+        for _ in 0..30 {
+            client.produce("slow", 1, &[&value]);
+        }
+        // Reading this response takes twelve seconds, twice the idle limit of a connection.
+        let mut reader = TcpStream::connect(("127.0.0.1", broker.port())).unwrap();
+        reader.write_all(&frame(12, 1, &fetch("slow", 0))).unwrap();
+        let mut size = [0; 4];
+        reader.read_exact(&mut size).unwrap();
+        let size = u32::from_be_bytes(size) as usize;
+        assert!(size > 30_000_000);
+        let mut piece = vec![0; size / 20];
+        for _ in 0..20 {
+            reader.read_exact(&mut piece).unwrap();
+            pause(Duration::from_millis(600));
+        }
+        reader.read_exact(&mut piece[..size % 20]).unwrap();
+        // The connection is still open and accepts another request.
+        let question = frame(0, 2, &ApiVersionsRequest::default());
+        reader.write_all(&question).unwrap();
+        reader.read_exact(&mut [0; 4]).unwrap();
+    }
+}
+
+#[cfg(feature = "later-tiers")]
+mod release {
+    use super::*;
+
+    #[test]
+    fn a_connection_is_closed_after_the_idle_limit() {
+        let broker = Broker::start_with(&[
+            ("connections.max.idle.ms", "6000"),
+            ("connection.failed.authentication.delay.ms", "0"),
+        ]);
+        let start = Instant::now();
+        // The busy connection is the older one, so that only its requests keep it open.
+        let mut busy = accepted_connection(broker.port());
+        let idle = accepted_connection(broker.port());
+        let watch = std::thread::spawn(move || {
+            idle.expect_closed("silence");
+            start.elapsed()
+        });
+        while !watch.is_finished() {
+            busy.check_api_versions();
+            assert!(busy.is_silent(Duration::from_millis(100)));
+        }
+        let closed_after = watch.join().unwrap();
+        let expected = Duration::from_millis(5900)..Duration::from_secs(20);
+        assert!(expected.contains(&closed_after), "{closed_after:?}");
+        busy.check_api_versions();
+    }
 }

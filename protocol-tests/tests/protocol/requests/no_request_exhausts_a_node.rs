@@ -86,33 +86,6 @@ fn restart_with_group(node: &mut Broker) {
     commit(&mut client, NAME, NAME, 0);
 }
 
-#[test]
-fn every_api_bears_swollen_requests_with_a_limited_address_space() {
-    skip_unless_barnabas!();
-    let node = start_with_group(MIB);
-    let mut responses = 0;
-    for (key, port) in all_apis(&node) {
-        for request in swollen::requests(key, MIB) {
-            let has_response = send(port, &request.frame);
-            assert!(
-                node.is_alive() && node.peak_mib() < 60,
-                "{}",
-                request.description
-            );
-            assert!(
-                !has_response || request.shape != Shape::FalseLength,
-                "{}",
-                request.description
-            );
-            responses += usize::from(has_response);
-        }
-    }
-    assert!(
-        responses > 250,
-        "only {responses} requests have reached their handlers"
-    );
-}
-
 /// What one request has cost a node.
 #[derive(Debug)]
 struct Cost {
@@ -161,58 +134,6 @@ fn renew(node: &mut Broker) {
     restart_with_group(node);
 }
 
-/// Too much memory asks for a larger number in `src/common/protocol/layout/requests.txt`.
-#[test]
-fn costs_grow_with_a_request_and_stay_near_its_estimate() {
-    skip_unless_barnabas!();
-    let limit = 32 * MIB;
-    let mut too_costly = Vec::new();
-    let mut factors = Vec::new();
-    let mut node = start_with_group(limit);
-    for (key, port) in all_apis(&node) {
-        let [tenths, wholes] = [limit / 10, limit].map(|it| swollen::requests(key, it));
-        for (tenth, whole) in tenths
-            .iter()
-            .zip(&wholes)
-            .filter(|it| it.0.shape != Shape::FalseLength)
-        {
-            let mut costs = [tenth, whole].map(|it| cost_of(&mut node, port, &it.frame));
-            // Memory is measured in whole MiB above the peak, and small requests before may have
-            // raised that enough to hide the tenth.
-            let grows_too_much =
-                |[small, large]: &[Cost; 2]| large.memory_mib > 10 * (small.memory_mib + 2);
-            if grows_too_much(&costs) {
-                renew(&mut node);
-                costs[0] = cost_of(&mut node, port, &tenth.frame);
-            }
-            let [small, large] = &costs;
-            let row = format!("{}: {small:?}, {large:?}", whole.description);
-            println!("{row}");
-            factors.push(
-                large
-                    .cpu
-                    .div_duration_f64(small.cpu.max(Duration::from_micros(1))),
-            );
-            // Caches and noise need the margin. Quadratic work would take a hundred times as long.
-            if large.cpu > 20 * small.cpu + Duration::from_millis(50)
-                || grows_too_much(&costs)
-                || large.memory_mib * MIB > limit * 3 / 2
-                || large.stored_bytes > limit as u64
-                || large.lines > 200
-            {
-                too_costly.push(row);
-            }
-        }
-    }
-    assert!(too_costly.is_empty(), "{too_costly:#?}");
-    factors.sort_by(f64::total_cmp);
-    let [median, high] = [5, 9].map(|tenths| factors[factors.len() * tenths / 10]);
-    println!(
-        "note: tenfold requests take {median:.1} times the CPU, a tenth of them over {high:.1}"
-    );
-    assert!(median <= 10.0);
-}
-
 fn small_control_groups() -> [io::Result<MemoryLimit>; 3] {
     ["1", "2", "3"].map(|name| MemoryLimit::new(name, 256 << 20))
 }
@@ -256,82 +177,6 @@ fn swell_beside(ordinary: &mut Connection, cluster: &Cluster, port: u16) {
         let peaks = [1, 2, 3].map(|id| cluster.node(id).peak_mib());
         println!("API {key}: {peaks:?} MiB");
         assert!(peaks.iter().all(|it| *it < 240), "API {key}: {peaks:?} MiB");
-    }
-}
-
-#[test]
-fn a_small_controller_keeps_leading_beside_fifty_heavy_clients() {
-    skip_unless_barnabas!();
-    let limits = small_control_groups();
-    let mut cluster = Cluster::prepare(&[(BrokerKind::Barnabas, Roles::Both); 3], &[NO_NEW_TOPICS]);
-    start_within(&limits, &mut cluster);
-    let active = cluster.active_controller();
-    cluster.create_topic_on("orders", &[&[active, active % 3 + 1]], &[]);
-    let port = cluster.node(active).controller_port();
-    swell_beside(&mut cluster.connect(active), &cluster, port);
-    assert_eq!(cluster.active_controller(), active);
-}
-
-#[test]
-fn three_small_nodes_serve_clients_beside_fifty_heavy_ones() {
-    skip_unless_barnabas!();
-    let limits = small_control_groups();
-    let mut cluster =
-        acls::prepare_cluster(&[(BrokerKind::Barnabas, Roles::Both); 3], &[NO_NEW_TOPICS]);
-    start_within(&limits, &mut cluster);
-    let target = cluster.active_controller() % 3 + 1;
-    cluster.create_topic_on("orders", &[&[target, target % 3 + 1]], &[]);
-    let mut ordinary = cluster.connect(target);
-    let port = cluster.node(target).port();
-    cluster.create_topic("stock", 3, 3, &[]);
-    let start = |tool, arguments: &str| {
-        let all = format!(
-            "--bootstrap-server {} --topic stock {arguments}",
-            cluster.bootstrap()
-        );
-        start_stock_tool(tool, &all.split(' ').collect::<Vec<_>>())
-    };
-    let consumer = start(
-        "kafka-verifiable-consumer",
-        "--group-id stock --reset-policy earliest",
-    );
-    let producer = start(
-        "kafka-verifiable-producer",
-        "--throughput 10 --repeating-keys 9",
-    );
-    let commits_again = || {
-        consumer.wait_for_line(
-            consumer.line_count(),
-            |it| it.contains("offsets_committed"),
-            LIMIT,
-        )
-    };
-    commits_again();
-    for is_denied in [false, true] {
-        if is_denied {
-            let denials = [
-                "Deny All Topic t",
-                "Allow All Group stock",
-                "Allow Write Group *",
-                "Deny All TransactionalId *",
-                "Deny Alter Cluster",
-                "Deny ClusterAction Cluster",
-                "Allow Describe Cluster",
-            ];
-            acls::create(&mut ordinary, denials.map(acl));
-        }
-        swell_beside(&mut ordinary, &cluster, port);
-    }
-    commits_again();
-    for line in [producer.lines(), consumer.lines()].concat() {
-        let signs = [
-            "WARN",
-            "ERROR",
-            "send_error",
-            "\"success\":false",
-            "partitions_revoked",
-        ];
-        assert!(!signs.iter().any(|it| line.contains(it)), "{line}");
     }
 }
 
@@ -389,28 +234,6 @@ fn a_small_node_returns_the_offsets_of_200_000_partitions() {
         (topics.len(), topics[0].partitions[0].committed_offset),
         (2_000, 7)
     );
-}
-
-#[test]
-fn a_small_broker_returns_the_metadata_of_200_000_partitions() {
-    skip_unless_barnabas!();
-    let nodes =
-        [Roles::Broker, Roles::Broker, Roles::Controller].map(|it| (BrokerKind::Barnabas, it));
-    let mut cluster = Cluster::prepare(&nodes, &[("broker.session.timeout.ms", "600000")]);
-    cluster.node_mut(1).set_option(SMALL_NODE.0, SMALL_NODE.1);
-    cluster.start_all();
-    // A frozen broker creates no files for its partitions.
-    cluster.freeze(2);
-    let mut client = cluster.connect(1);
-    for topic in 0..40 {
-        let request = create_request_on(&format!("t{topic}"), &vec![&[2][..]; 5_000], &[]);
-        assert_eq!(client.call(7, &request).topics[0].error_code, 0);
-    }
-    let topics = client
-        .call(12, &MetadataRequest::default().with_topics(None))
-        .topics;
-    assert_eq!(topics.iter().flat_map(|it| &it.partitions).count(), 200_000);
-    assert!(cluster.node(1).peak_mib() < 240);
 }
 
 /// A small node whose group `g` has 32 kB of metadata for each of so many partitions of `t`.
@@ -513,25 +336,6 @@ fn a_long_id_is_not_stored_for_many_share_partitions() {
     assert_eq!(client.call(1, &request).error_code, INVALID_REQUEST);
 }
 
-#[test]
-fn unread_responses_are_bounded() {
-    skip_unless_barnabas!();
-    let node = Broker::start_with(&[SMALL_NODE]);
-    let mut request = describe_groups(400);
-    for it in &mut request.resources {
-        it.resource_name = str_bytes(&format!("{:30000}", it.resource_name.as_str()));
-    }
-    let request = frame(4, 1, &request);
-    let mut clients = [(); 12].map(|()| Connection::open(&node));
-    thread::scope(|scope| {
-        for client in &mut clients {
-            scope.spawn(|| client.send(&request).unwrap());
-        }
-    });
-    node.wait_for_log("for unsent responses");
-    assert!(node.peak_mib() < 240, "{} MiB", node.peak_mib());
-}
-
 /// The node finds all requests at once, and each needs a response of 13 MB.
 fn ask_for_long_offsets_together() -> (Broker, [Connection; 100]) {
     let (node, _) = start_with_long_offsets(400);
@@ -546,51 +350,6 @@ fn ask_for_long_offsets_together() -> (Broker, [Connection; 100]) {
         .for_each(|it| it.send(&frame(7, 1, &all)).unwrap());
     node.process().signal(Signal::SIGCONT);
     (node, clients)
-}
-
-#[test]
-fn a_crowd_that_reads_its_large_responses_gets_them_all() {
-    skip_unless_barnabas!();
-    let (node, clients) = ask_for_long_offsets_together();
-    // Responses pile up, as on a real network.
-    pause(Duration::from_secs(2));
-    thread::scope(|scope| {
-        for mut client in clients {
-            scope.spawn(move || assert!(client.receive().unwrap().unwrap().len() > 12 * MIB));
-        }
-    });
-    assert!(node.peak_mib() < 240, "{} MiB", node.peak_mib());
-}
-
-#[test]
-fn small_requests_for_large_responses_that_nobody_reads_stay_within_the_memory() {
-    skip_unless_barnabas!();
-    let (node, clients) = ask_for_long_offsets_together();
-    node.wait_for_log("unsent responses");
-    drop(clients);
-    Connection::open(&node).check_api_versions();
-    assert!(node.peak_mib() < 240, "{} MiB", node.peak_mib());
-}
-
-#[test]
-fn unfinished_frames_give_way_and_delay_no_small_one() {
-    skip_unless_barnabas!();
-    let node = Broker::start_with(&[SMALL_NODE]);
-    let large = frame(9, 1, &produce("t", 1, &[&vec![0; 30 * MIB]]));
-    let mut other = Connection::open(&node);
-    other.create_topic("t", 1);
-    let mut stalled = [(); 4].map(|()| Connection::open(&node));
-    for client in &mut stalled {
-        client.send(&large[..large.len() - 1]).unwrap();
-    }
-    other.produce("t", 1, &[b"small"]);
-    assert!(
-        stalled
-            .iter()
-            .all(|it| it.is_silent(Duration::from_millis(10)))
-    );
-    assert!(send(node.port(), &large));
-    node.wait_for_log("for a frame");
 }
 
 #[test]
@@ -680,36 +439,6 @@ fn a_flood_of_any_other_line_has_a_summary_too() {
     );
 }
 
-#[test]
-fn the_time_of_a_pattern_counts_for_the_quota() {
-    skip_unless_barnabas!();
-    let node = Broker::start();
-    let (mut client, request) = costly_listing(&node);
-    set_quota(
-        &node,
-        &[("client-id", Some("slow"))],
-        "request_percentage",
-        Some(0.1),
-    );
-    assert!(client.call_as_client("slow", 2, &request).throttle_time_ms > 0);
-}
-
-#[test]
-fn a_pattern_is_not_matched_against_hidden_ids() {
-    skip_unless_barnabas!();
-    let node = Broker::start_with(&[acls::AUTHORIZER, acls::ALLOW_EVERYONE]);
-    let (mut client, request) = costly_listing(&node);
-    let cpu_of_listing = |client: &mut Connection| {
-        let before = cpu_time(node.process().pid()).unwrap();
-        assert_eq!(client.call(2, &request).error_code, 0);
-        cpu_time(node.process().pid()).unwrap() - before
-    };
-    let visible = cpu_of_listing(&mut client);
-    acls::create(&mut client, [acl("Deny All TransactionalId *")]);
-    let hidden = cpu_of_listing(&mut client);
-    assert!(hidden < visible / 3, "{hidden:?} against {visible:?}");
-}
-
 /// Stores one transactional id, and returns a request whose pattern takes long to match it.
 fn costly_listing(node: &Broker) -> (Connection, ListTransactionsRequest) {
     let mut client = Connection::open(node);
@@ -721,4 +450,291 @@ fn costly_listing(node: &Broker) -> (Connection, ListTransactionsRequest) {
     let pattern = Some(str_bytes("(.*a){60}b"));
     let request = ListTransactionsRequest::default().with_transactional_id_pattern(pattern);
     (client, request)
+}
+
+#[cfg(feature = "later-tiers")]
+mod second {
+    use super::*;
+
+    #[test]
+    fn every_api_bears_swollen_requests_with_a_limited_address_space() {
+        skip_unless_barnabas!();
+        let node = start_with_group(MIB);
+        let mut responses = 0;
+        for (key, port) in all_apis(&node) {
+            for request in swollen::requests(key, MIB) {
+                let has_response = send(port, &request.frame);
+                assert!(
+                    node.is_alive() && node.peak_mib() < 60,
+                    "{}",
+                    request.description
+                );
+                assert!(
+                    !has_response || request.shape != Shape::FalseLength,
+                    "{}",
+                    request.description
+                );
+                responses += usize::from(has_response);
+            }
+        }
+        assert!(
+            responses > 250,
+            "only {responses} requests have reached their handlers"
+        );
+    }
+
+    #[test]
+    fn unread_responses_are_bounded() {
+        skip_unless_barnabas!();
+        let node = Broker::start_with(&[SMALL_NODE]);
+        let mut request = describe_groups(400);
+        for it in &mut request.resources {
+            it.resource_name = str_bytes(&format!("{:30000}", it.resource_name.as_str()));
+        }
+        let request = frame(4, 1, &request);
+        let mut clients = [(); 12].map(|()| Connection::open(&node));
+        thread::scope(|scope| {
+            for client in &mut clients {
+                scope.spawn(|| client.send(&request).unwrap());
+            }
+        });
+        node.wait_for_log("for unsent responses");
+        assert!(node.peak_mib() < 240, "{} MiB", node.peak_mib());
+    }
+
+    #[test]
+    fn a_crowd_that_reads_its_large_responses_gets_them_all() {
+        skip_unless_barnabas!();
+        let (node, clients) = ask_for_long_offsets_together();
+        // Responses pile up, as on a real network.
+        pause(Duration::from_secs(2));
+        thread::scope(|scope| {
+            for mut client in clients {
+                scope.spawn(move || assert!(client.receive().unwrap().unwrap().len() > 12 * MIB));
+            }
+        });
+        assert!(node.peak_mib() < 240, "{} MiB", node.peak_mib());
+    }
+
+    #[test]
+    fn small_requests_for_large_responses_that_nobody_reads_stay_within_the_memory() {
+        skip_unless_barnabas!();
+        let (node, clients) = ask_for_long_offsets_together();
+        node.wait_for_log("unsent responses");
+        drop(clients);
+        Connection::open(&node).check_api_versions();
+        assert!(node.peak_mib() < 240, "{} MiB", node.peak_mib());
+    }
+
+    #[test]
+    fn unfinished_frames_give_way_and_delay_no_small_one() {
+        skip_unless_barnabas!();
+        let node = Broker::start_with(&[SMALL_NODE]);
+        let large = frame(9, 1, &produce("t", 1, &[&vec![0; 30 * MIB]]));
+        let mut other = Connection::open(&node);
+        other.create_topic("t", 1);
+        let mut stalled = [(); 4].map(|()| Connection::open(&node));
+        for client in &mut stalled {
+            client.send(&large[..large.len() - 1]).unwrap();
+        }
+        other.produce("t", 1, &[b"small"]);
+        assert!(
+            stalled
+                .iter()
+                .all(|it| it.is_silent(Duration::from_millis(10)))
+        );
+        assert!(send(node.port(), &large));
+        node.wait_for_log("for a frame");
+    }
+
+    #[test]
+    fn the_time_of_a_pattern_counts_for_the_quota() {
+        skip_unless_barnabas!();
+        let node = Broker::start();
+        let (mut client, request) = costly_listing(&node);
+        set_quota(
+            &node,
+            &[("client-id", Some("slow"))],
+            "request_percentage",
+            Some(0.1),
+        );
+        assert!(client.call_as_client("slow", 2, &request).throttle_time_ms > 0);
+    }
+
+    #[test]
+    fn a_pattern_is_not_matched_against_hidden_ids() {
+        skip_unless_barnabas!();
+        let node = Broker::start_with(&[acls::AUTHORIZER, acls::ALLOW_EVERYONE]);
+        let (mut client, request) = costly_listing(&node);
+        let cpu_of_listing = |client: &mut Connection| {
+            let before = cpu_time(node.process().pid()).unwrap();
+            assert_eq!(client.call(2, &request).error_code, 0);
+            cpu_time(node.process().pid()).unwrap() - before
+        };
+        let visible = cpu_of_listing(&mut client);
+        acls::create(&mut client, [acl("Deny All TransactionalId *")]);
+        let hidden = cpu_of_listing(&mut client);
+        assert!(hidden < visible / 3, "{hidden:?} against {visible:?}");
+    }
+}
+
+#[cfg(feature = "later-tiers")]
+mod release {
+    use super::*;
+
+    /// Too much memory asks for a larger number in `src/common/protocol/layout/requests.txt`.
+    #[test]
+    fn costs_grow_with_a_request_and_stay_near_its_estimate() {
+        skip_unless_barnabas!();
+        let limit = 32 * MIB;
+        let mut too_costly = Vec::new();
+        let mut factors = Vec::new();
+        let mut node = start_with_group(limit);
+        for (key, port) in all_apis(&node) {
+            let [tenths, wholes] = [limit / 10, limit].map(|it| swollen::requests(key, it));
+            for (tenth, whole) in tenths
+                .iter()
+                .zip(&wholes)
+                .filter(|it| it.0.shape != Shape::FalseLength)
+            {
+                let mut costs = [tenth, whole].map(|it| cost_of(&mut node, port, &it.frame));
+                // Memory is measured in whole MiB above the peak, and small requests before may have
+                // raised that enough to hide the tenth.
+                let grows_too_much =
+                    |[small, large]: &[Cost; 2]| large.memory_mib > 10 * (small.memory_mib + 2);
+                if grows_too_much(&costs) {
+                    renew(&mut node);
+                    costs[0] = cost_of(&mut node, port, &tenth.frame);
+                }
+                let [small, large] = &costs;
+                let row = format!("{}: {small:?}, {large:?}", whole.description);
+                println!("{row}");
+                factors.push(
+                    large
+                        .cpu
+                        .div_duration_f64(small.cpu.max(Duration::from_micros(1))),
+                );
+                // Caches and noise need the margin. Quadratic work would take a hundred times as long.
+                if large.cpu > 20 * small.cpu + Duration::from_millis(50)
+                    || grows_too_much(&costs)
+                    || large.memory_mib * MIB > limit * 3 / 2
+                    || large.stored_bytes > limit as u64
+                    || large.lines > 200
+                {
+                    too_costly.push(row);
+                }
+            }
+        }
+        assert!(too_costly.is_empty(), "{too_costly:#?}");
+        factors.sort_by(f64::total_cmp);
+        let [median, high] = [5, 9].map(|tenths| factors[factors.len() * tenths / 10]);
+        println!(
+            "note: tenfold requests take {median:.1} times the CPU, a tenth of them over {high:.1}"
+        );
+        assert!(median <= 10.0);
+    }
+
+    #[test]
+    fn a_small_broker_returns_the_metadata_of_200_000_partitions() {
+        skip_unless_barnabas!();
+        let nodes =
+            [Roles::Broker, Roles::Broker, Roles::Controller].map(|it| (BrokerKind::Barnabas, it));
+        let mut cluster = Cluster::prepare(&nodes, &[("broker.session.timeout.ms", "600000")]);
+        cluster.node_mut(1).set_option(SMALL_NODE.0, SMALL_NODE.1);
+        cluster.start_all();
+        // A frozen broker creates no files for its partitions.
+        cluster.freeze(2);
+        let mut client = cluster.connect(1);
+        for topic in 0..40 {
+            let request = create_request_on(&format!("t{topic}"), &vec![&[2][..]; 5_000], &[]);
+            assert_eq!(client.call(7, &request).topics[0].error_code, 0);
+        }
+        let topics = client
+            .call(12, &MetadataRequest::default().with_topics(None))
+            .topics;
+        assert_eq!(topics.iter().flat_map(|it| &it.partitions).count(), 200_000);
+        assert!(cluster.node(1).peak_mib() < 240);
+    }
+}
+
+#[cfg(feature = "later-tiers")]
+mod release_alone {
+    use super::*;
+
+    #[test]
+    fn a_small_controller_keeps_leading_beside_fifty_heavy_clients() {
+        skip_unless_barnabas!();
+        let limits = small_control_groups();
+        let mut cluster =
+            Cluster::prepare(&[(BrokerKind::Barnabas, Roles::Both); 3], &[NO_NEW_TOPICS]);
+        start_within(&limits, &mut cluster);
+        let active = cluster.active_controller();
+        cluster.create_topic_on("orders", &[&[active, active % 3 + 1]], &[]);
+        let port = cluster.node(active).controller_port();
+        swell_beside(&mut cluster.connect(active), &cluster, port);
+        assert_eq!(cluster.active_controller(), active);
+    }
+
+    #[test]
+    fn three_small_nodes_serve_clients_beside_fifty_heavy_ones() {
+        skip_unless_barnabas!();
+        let limits = small_control_groups();
+        let mut cluster =
+            acls::prepare_cluster(&[(BrokerKind::Barnabas, Roles::Both); 3], &[NO_NEW_TOPICS]);
+        start_within(&limits, &mut cluster);
+        let target = cluster.active_controller() % 3 + 1;
+        cluster.create_topic_on("orders", &[&[target, target % 3 + 1]], &[]);
+        let mut ordinary = cluster.connect(target);
+        let port = cluster.node(target).port();
+        cluster.create_topic("stock", 3, 3, &[]);
+        let start = |tool, arguments: &str| {
+            let all = format!(
+                "--bootstrap-server {} --topic stock {arguments}",
+                cluster.bootstrap()
+            );
+            start_stock_tool(tool, &all.split(' ').collect::<Vec<_>>())
+        };
+        let consumer = start(
+            "kafka-verifiable-consumer",
+            "--group-id stock --reset-policy earliest",
+        );
+        let producer = start(
+            "kafka-verifiable-producer",
+            "--throughput 10 --repeating-keys 9",
+        );
+        let commits_again = || {
+            consumer.wait_for_line(
+                consumer.line_count(),
+                |it| it.contains("offsets_committed"),
+                LIMIT,
+            )
+        };
+        commits_again();
+        for is_denied in [false, true] {
+            if is_denied {
+                let denials = [
+                    "Deny All Topic t",
+                    "Allow All Group stock",
+                    "Allow Write Group *",
+                    "Deny All TransactionalId *",
+                    "Deny Alter Cluster",
+                    "Deny ClusterAction Cluster",
+                    "Allow Describe Cluster",
+                ];
+                acls::create(&mut ordinary, denials.map(acl));
+            }
+            swell_beside(&mut ordinary, &cluster, port);
+        }
+        commits_again();
+        for line in [producer.lines(), consumer.lines()].concat() {
+            let signs = [
+                "WARN",
+                "ERROR",
+                "send_error",
+                "\"success\":false",
+                "partitions_revoked",
+            ];
+            assert!(!signs.iter().any(|it| line.contains(it)), "{line}");
+        }
+    }
 }

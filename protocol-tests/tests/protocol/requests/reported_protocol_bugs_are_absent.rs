@@ -29,11 +29,6 @@ use protocol_tests::{Broker, BrokerKind};
 use uuid::Uuid;
 
 #[test]
-fn unusual_record_batches_are_accepted_or_rejected_as_by_kafka() {
-    run_python_script("batches.py", &Broker::start(), &[]);
-}
-
-#[test]
 fn api_versions_and_features_match_kafka() {
     let broker = Broker::start();
     let mut connection = Connection::open(&broker);
@@ -487,50 +482,6 @@ fn a_fetch_outside_the_log_fails_only_for_its_partition() {
 }
 
 #[test]
-fn one_fetch_reads_twelve_hundred_partitions() {
-    // Regression test for streamnative/kop #353.
-    const EACH: i32 = 300;
-    let broker = Broker::start();
-    let mut connection = Connection::open(&broker);
-    let topics = match broker.kind() {
-        BrokerKind::Barnabas => ["w1", "w2", "w3", "w4"].as_slice(),
-        // Apache Kafka takes long to create partitions, so the test uses fewer there.
-        BrokerKind::ApacheKafka => &["w1"],
-    };
-    let mut request = fetch("none", 0);
-    let first = request.topics[0].partitions[0].clone();
-    request.topics.clear();
-    for name in topics {
-        connection.create_topic_with_leaders(name, EACH);
-        let mut wide = produce(name, -1, &[]);
-        wide.topic_data[0].partition_data = (0..EACH)
-            .map(|index| {
-                let records = batch(&[&index.to_be_bytes()]);
-                PartitionProduceData::default()
-                    .with_index(index)
-                    .with_records(Some(records))
-            })
-            .collect();
-        let response = connection.call(9, &wide);
-        let rows = &response.responses[0].partition_responses;
-        assert!(rows.iter().all(|row| row.error_code == 0));
-        let mut all = fetch(name, 0).topics.remove(0);
-        all.partitions = (0..EACH)
-            .map(|partition| first.clone().with_partition(partition))
-            .collect();
-        request.topics.push(all);
-    }
-    let response = connection.call(12, &request);
-    let topics_read = response.responses.iter();
-    let rows = topics_read.flat_map(|topic| &topic.partitions);
-    let has_records = |row: &&PartitionData| {
-        let records = row.records.as_ref();
-        records.is_some_and(|records| !records.is_empty())
-    };
-    assert_eq!(rows.filter(has_records).count(), 300 * topics.len());
-}
-
-#[test]
 fn list_offsets_checks_versions_and_duplicate_partitions() {
     let broker = Broker::start();
     let mut connection = Connection::open(&broker);
@@ -714,14 +665,68 @@ fn config_descriptions_match_kafka() {
     assert_eq!(describe(77, "x", None).error_code, 42);
 }
 
-#[test]
-fn an_idle_connection_is_closed_cleanly() {
-    // Regression test for confluentinc/librdkafka #437.
-    let broker = Broker::start_with(&[("connections.max.idle.ms", "5000")]);
-    let start = Instant::now();
-    let mut connection = Connection::open(&broker);
-    connection.check_api_versions();
-    connection.expect_closed("the idle limit");
-    let waited = start.elapsed();
-    assert!(waited >= Duration::from_millis(4900), "{waited:?}");
+#[cfg(feature = "later-tiers")]
+mod second {
+    use super::*;
+
+    #[test]
+    fn unusual_record_batches_are_accepted_or_rejected_as_by_kafka() {
+        run_python_script("batches.py", &Broker::start(), &[]);
+    }
+
+    #[test]
+    fn one_fetch_reads_twelve_hundred_partitions() {
+        // Regression test for streamnative/kop #353.
+        const EACH: i32 = 300;
+        let broker = Broker::start();
+        let mut connection = Connection::open(&broker);
+        let topics = match broker.kind() {
+            BrokerKind::Barnabas => ["w1", "w2", "w3", "w4"].as_slice(),
+            // Apache Kafka takes long to create partitions, so the test uses fewer there.
+            BrokerKind::ApacheKafka => &["w1"],
+        };
+        let mut request = fetch("none", 0);
+        let first = request.topics[0].partitions[0].clone();
+        request.topics.clear();
+        for name in topics {
+            connection.create_topic_with_leaders(name, EACH);
+            let mut wide = produce(name, -1, &[]);
+            wide.topic_data[0].partition_data = (0..EACH)
+                .map(|index| {
+                    let records = batch(&[&index.to_be_bytes()]);
+                    PartitionProduceData::default()
+                        .with_index(index)
+                        .with_records(Some(records))
+                })
+                .collect();
+            let response = connection.call(9, &wide);
+            let rows = &response.responses[0].partition_responses;
+            assert!(rows.iter().all(|row| row.error_code == 0));
+            let mut all = fetch(name, 0).topics.remove(0);
+            all.partitions = (0..EACH)
+                .map(|partition| first.clone().with_partition(partition))
+                .collect();
+            request.topics.push(all);
+        }
+        let response = connection.call(12, &request);
+        let topics_read = response.responses.iter();
+        let rows = topics_read.flat_map(|topic| &topic.partitions);
+        let has_records = |row: &&PartitionData| {
+            let records = row.records.as_ref();
+            records.is_some_and(|records| !records.is_empty())
+        };
+        assert_eq!(rows.filter(has_records).count(), 300 * topics.len());
+    }
+
+    #[test]
+    fn an_idle_connection_is_closed_cleanly() {
+        // Regression test for confluentinc/librdkafka #437.
+        let broker = Broker::start_with(&[("connections.max.idle.ms", "5000")]);
+        let start = Instant::now();
+        let mut connection = Connection::open(&broker);
+        connection.check_api_versions();
+        connection.expect_closed("the idle limit");
+        let waited = start.elapsed();
+        assert!(waited >= Duration::from_millis(4900), "{waited:?}");
+    }
 }

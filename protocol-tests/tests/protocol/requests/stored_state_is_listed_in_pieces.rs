@@ -98,82 +98,92 @@ fn a_long_list_equals_its_short_parts_in_every_version() {
     }
 }
 
-#[test]
-fn eight_clients_get_the_options_of_7000_topics_at_once() {
-    skip_unless_barnabas!();
-    let node = Broker::start_with(&[("node.memory.bytes", "268435456")]);
-    let names = Vec::from_iter((0..7000).map(|it| format!("t{it}")));
-    create_many(&mut Connection::open(&node), &names);
-    let request = describe_topics(&names).with_include_synonyms(true);
-    thread::scope(|scope| {
-        for mut client in [(); 8].map(|()| Connection::open(&node)) {
-            let request = &request;
-            scope.spawn(move || {
-                let results = client.call(4, request).results;
-                assert_eq!(results.iter().filter(|it| it.error_code == 0).count(), 7000);
-            });
+#[cfg(feature = "later-tiers")]
+mod second {
+    use super::*;
+
+    #[test]
+    fn a_scrape_and_the_console_add_little_to_many_offsets() {
+        skip_unless_barnabas!();
+        let mut node = Broker::prepare(&[SMALL_NODE]);
+        let metrics = MetricsEndpoint::enable(&mut node);
+        let console = Console::enable(&mut node);
+        node.restart();
+        let mut client = Connection::open(&node);
+        client.create_topic_with_leaders("t", 50);
+        client.produce("t", 1, &[b"a", b"b", b"c"]);
+        commit(&mut client, "0", "t", 0);
+        for group in 0..3000 {
+            client.call(8, &commit_partitions(&group.to_string(), "t", 50));
         }
-    });
-    println!("a peak of {} MiB", node.peak_mib());
-    assert!(node.peak_mib() < 200);
+        let before = node.peak_mib();
+        let scrape = metrics.scrape();
+        let lags = scrape.all("barnabas_consumergroup_total_lag");
+        assert!(
+            lags.len() == 500 && lags.values().all(|it| *it == 2.0),
+            "{lags:?}"
+        );
+        let after_scrape = node.peak_mib();
+        console.wait_until_open();
+        console.call("topics", json!({}));
+        node.wait_until("the console has the lag of all groups", || {
+            let answer = console.try_call("groups", &json!({}));
+            answer["groups"].is_array()
+                && rows(&answer["groups"])
+                    .iter()
+                    .filter(|it| it["lag"] == 2.0)
+                    .count()
+                    == 3000
+        });
+        let peaks = [before, after_scrape, node.peak_mib()];
+        println!("peaks of {peaks:?} MiB");
+        assert!(peaks[1] < before + 10 && peaks[2] < before + 25);
+    }
 }
 
-#[test]
-fn a_scrape_and_the_console_add_little_to_many_offsets() {
-    skip_unless_barnabas!();
-    let mut node = Broker::prepare(&[SMALL_NODE]);
-    let metrics = MetricsEndpoint::enable(&mut node);
-    let console = Console::enable(&mut node);
-    node.restart();
-    let mut client = Connection::open(&node);
-    client.create_topic_with_leaders("t", 50);
-    client.produce("t", 1, &[b"a", b"b", b"c"]);
-    commit(&mut client, "0", "t", 0);
-    for group in 0..3000 {
-        client.call(8, &commit_partitions(&group.to_string(), "t", 50));
-    }
-    let before = node.peak_mib();
-    let scrape = metrics.scrape();
-    let lags = scrape.all("barnabas_consumergroup_total_lag");
-    assert!(
-        lags.len() == 500 && lags.values().all(|it| *it == 2.0),
-        "{lags:?}"
-    );
-    let after_scrape = node.peak_mib();
-    console.wait_until_open();
-    console.call("topics", json!({}));
-    node.wait_until("the console has the lag of all groups", || {
-        let answer = console.try_call("groups", &json!({}));
-        answer["groups"].is_array()
-            && rows(&answer["groups"])
-                .iter()
-                .filter(|it| it["lag"] == 2.0)
-                .count()
-                == 3000
-    });
-    let peaks = [before, after_scrape, node.peak_mib()];
-    println!("peaks of {peaks:?} MiB");
-    assert!(peaks[1] < before + 10 && peaks[2] < before + 25);
-}
+#[cfg(feature = "later-tiers")]
+mod release {
+    use super::*;
 
-#[test]
-fn a_crowd_that_waits_for_lists_of_offsets_holds_none() {
-    skip_unless_barnabas!();
-    let node = Broker::start_with(&[SMALL_NODE]);
-    let mut client = Connection::open(&node);
-    client.create_topic("t", 2000);
-    commit(&mut client, "g", "t", 0);
-    let mut request = commit_partitions("g", "t", 2000);
-    for partition in &mut request.topics[0].partitions {
-        partition.committed_metadata = Some(str_bytes(&"m".repeat(4000)));
+    #[test]
+    fn eight_clients_get_the_options_of_7000_topics_at_once() {
+        skip_unless_barnabas!();
+        let node = Broker::start_with(&[("node.memory.bytes", "268435456")]);
+        let names = Vec::from_iter((0..7000).map(|it| format!("t{it}")));
+        create_many(&mut Connection::open(&node), &names);
+        let request = describe_topics(&names).with_include_synonyms(true);
+        thread::scope(|scope| {
+            for mut client in [(); 8].map(|()| Connection::open(&node)) {
+                let request = &request;
+                scope.spawn(move || {
+                    let results = client.call(4, request).results;
+                    assert_eq!(results.iter().filter(|it| it.error_code == 0).count(), 7000);
+                });
+            }
+        });
+        println!("a peak of {} MiB", node.peak_mib());
+        assert!(node.peak_mib() < 200);
     }
-    assert_eq!(
-        client.call(8, &request).topics[0].partitions[0].error_code,
-        0
-    );
-    let request = frame(8, 1, &offsets_of(&["g", "other"].map(String::from)));
-    let mut crowd = Vec::from_iter((0..600).map(|_| Connection::open(&node)));
-    crowd.iter_mut().for_each(|it| it.send(&request).unwrap());
-    node.wait_for_log("for unsent responses");
-    assert!(node.peak_mib() < 128, "{} MiB", node.peak_mib());
+
+    #[test]
+    fn a_crowd_that_waits_for_lists_of_offsets_holds_none() {
+        skip_unless_barnabas!();
+        let node = Broker::start_with(&[SMALL_NODE]);
+        let mut client = Connection::open(&node);
+        client.create_topic("t", 2000);
+        commit(&mut client, "g", "t", 0);
+        let mut request = commit_partitions("g", "t", 2000);
+        for partition in &mut request.topics[0].partitions {
+            partition.committed_metadata = Some(str_bytes(&"m".repeat(4000)));
+        }
+        assert_eq!(
+            client.call(8, &request).topics[0].partitions[0].error_code,
+            0
+        );
+        let request = frame(8, 1, &offsets_of(&["g", "other"].map(String::from)));
+        let mut crowd = Vec::from_iter((0..600).map(|_| Connection::open(&node)));
+        crowd.iter_mut().for_each(|it| it.send(&request).unwrap());
+        node.wait_for_log("for unsent responses");
+        assert!(node.peak_mib() < 128, "{} MiB", node.peak_mib());
+    }
 }

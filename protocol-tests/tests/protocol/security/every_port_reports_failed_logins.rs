@@ -93,31 +93,6 @@ fn a_wrong_password_has_the_cause_of_the_mechanism_that_knows_the_user() {
 }
 
 #[test]
-fn a_failure_in_tls_is_reported_on_each_port() {
-    skip_unless_barnabas!();
-    let mut broker = Broker::prepare(&[]);
-    broker.use_tls("required");
-    let metrics = MetricsEndpoint::enable(&mut broker);
-    let console = Console::enable(&mut broker);
-    let registry = Registry::enable(&mut broker);
-    broker.restart();
-    let mut plain = Connection::open_to_port(broker.port());
-    plain.send(&frame(0, 1, &api_versions())).unwrap();
-    plain.expect_closed("a request without TLS");
-    for address in [&console.address, &registry.address] {
-        assert_eq!(http::get(address, "/").unwrap().status, 400);
-    }
-    metrics.wait_for(&format!("{FAILURES}{{listener=\"SSL\"}}"), 3.0);
-    for fields in [
-        r#"cause="the client does not use TLS"#,
-        r#"service="console" cause="the client sent HTTP without TLS""#,
-        r#"service="schema registry" cause="the client sent HTTP without TLS""#,
-    ] {
-        assert_logged(&broker, fields);
-    }
-}
-
-#[test]
 fn the_audit_line_of_a_reset_in_the_console_names_the_group() {
     skip_unless_barnabas!();
     let (broker, console) = Console::start(&[("offsets.topic.num.partitions", "1")]);
@@ -136,4 +111,34 @@ fn the_audit_line_of_a_reset_in_the_console_names_the_group() {
         line.contains(r#"resource="billing" key="t-0" new="0""#),
         "{line}"
     );
+}
+
+#[cfg(feature = "later-tiers")]
+mod second {
+    use super::*;
+
+    #[test]
+    fn a_failure_in_tls_is_reported_on_each_port() {
+        skip_unless_barnabas!();
+        let mut broker = Broker::prepare(&[]);
+        broker.use_tls("required");
+        let metrics = MetricsEndpoint::enable(&mut broker);
+        let console = Console::enable(&mut broker);
+        let registry = Registry::enable(&mut broker);
+        broker.restart();
+        let mut plain = Connection::open_to_port(broker.port());
+        plain.send(&frame(0, 1, &api_versions())).unwrap();
+        plain.expect_closed("a request without TLS");
+        for address in [&console.address, &registry.address] {
+            assert_eq!(http::get(address, "/").unwrap().status, 400);
+        }
+        metrics.wait_for(&format!("{FAILURES}{{listener=\"SSL\"}}"), 3.0);
+        for fields in [
+            r#"cause="the client does not use TLS"#,
+            r#"service="console" cause="the client sent HTTP without TLS""#,
+            r#"service="schema registry" cause="the client sent HTTP without TLS""#,
+        ] {
+            assert_logged(&broker, fields);
+        }
+    }
 }

@@ -233,70 +233,75 @@ fn a_newer_file_neither_opens_a_removed_listener_nor_voids_other_options() {
     );
 }
 
-#[test]
-fn an_added_listener_has_tls_and_follows_its_options() {
-    skip_unless_barnabas!();
-    let broker = Broker::start();
-    let port = free_port();
-    certificates::create(&broker.tls_directory());
-    let file = |name| utf8(&broker.tls_directory().join(name)).to_owned();
-    let options = [
-        ("listeners", &*with(&broker, "SSL", port)),
-        (MAP, "PLAINTEXT:PLAINTEXT,SSL:SSL"),
-        ("listener.name.ssl.ssl.keystore.type", "PEM"),
-        (
-            "listener.name.ssl.ssl.keystore.location",
-            &file("server.pem"),
-        ),
-        ("listener.name.ssl.ssl.truststore.type", "PEM"),
-        ("listener.name.ssl.ssl.truststore.location", &file("ca.pem")),
-    ];
-    assert_eq!(change(&broker, &options), 0);
-    let connects = |properties| connects(port, &file(properties));
-    assert!(connects("anonymous.properties"));
-    for name in [
-        "typo.ssl.client.auth",
-        "SSL.ssl.client.auth",
-        "ssl.ssl.client.aut",
-    ] {
-        assert_eq!(
-            change(&broker, &[(&format!("listener.name.{name}"), "required")]),
-            INVALID_REQUEST
+#[cfg(feature = "later-tiers")]
+mod second {
+    use super::*;
+
+    #[test]
+    fn an_added_listener_has_tls_and_follows_its_options() {
+        skip_unless_barnabas!();
+        let broker = Broker::start();
+        let port = free_port();
+        certificates::create(&broker.tls_directory());
+        let file = |name| utf8(&broker.tls_directory().join(name)).to_owned();
+        let options = [
+            ("listeners", &*with(&broker, "SSL", port)),
+            (MAP, "PLAINTEXT:PLAINTEXT,SSL:SSL"),
+            ("listener.name.ssl.ssl.keystore.type", "PEM"),
+            (
+                "listener.name.ssl.ssl.keystore.location",
+                &file("server.pem"),
+            ),
+            ("listener.name.ssl.ssl.truststore.type", "PEM"),
+            ("listener.name.ssl.ssl.truststore.location", &file("ca.pem")),
+        ];
+        assert_eq!(change(&broker, &options), 0);
+        let connects = |properties| connects(port, &file(properties));
+        assert!(connects("anonymous.properties"));
+        for name in [
+            "typo.ssl.client.auth",
+            "SSL.ssl.client.auth",
+            "ssl.ssl.client.aut",
+        ] {
+            assert_eq!(
+                change(&broker, &[(&format!("listener.name.{name}"), "required")]),
+                INVALID_REQUEST
+            );
+        }
+        assert_eq!(change(&broker, &[("ssl.client.auth", "required")]), 0);
+        assert!(connects("client.properties") && !connects("anonymous.properties"));
+    }
+
+    #[test]
+    fn required_certificates_without_their_trust_store_close_a_listener() {
+        skip_unless_barnabas!();
+        let mut broker = Broker::prepare(&[(MAP, "PLAINTEXT:PLAINTEXT,SSL:SSL")]);
+        let port = free_port();
+        let directory = broker.tls_directory();
+        certificates::create(&directory);
+        let file = |name| utf8(&directory.join(name)).to_owned();
+        broker.set_option("listeners", &with(&broker, "SSL", port));
+        broker.set_option("ssl.keystore.type", "PEM");
+        broker.set_option("ssl.keystore.location", &file("server.pem"));
+        broker.restart();
+        let store = file("clients.pem");
+        std::fs::copy(file("ca.pem"), &store).unwrap();
+        let options = [
+            ("listener.name.ssl.ssl.client.auth", "required"),
+            ("listener.name.ssl.ssl.truststore.type", "PEM"),
+            ("listener.name.ssl.ssl.truststore.location", &store),
+        ];
+        assert_eq!(change(&broker, &options), 0);
+        broker.stop();
+        std::fs::remove_file(&store).unwrap();
+        broker.restart();
+        Connection::open(&broker).check_api_versions();
+        assert!(!connects(port, &file("anonymous.properties")));
+        std::fs::copy(file("ca.pem"), &store).unwrap();
+        broker.wait_for_log("accepts connections again");
+        assert!(
+            connects(port, &file("client.properties"))
+                && !connects(port, &file("anonymous.properties"))
         );
     }
-    assert_eq!(change(&broker, &[("ssl.client.auth", "required")]), 0);
-    assert!(connects("client.properties") && !connects("anonymous.properties"));
-}
-
-#[test]
-fn required_certificates_without_their_trust_store_close_a_listener() {
-    skip_unless_barnabas!();
-    let mut broker = Broker::prepare(&[(MAP, "PLAINTEXT:PLAINTEXT,SSL:SSL")]);
-    let port = free_port();
-    let directory = broker.tls_directory();
-    certificates::create(&directory);
-    let file = |name| utf8(&directory.join(name)).to_owned();
-    broker.set_option("listeners", &with(&broker, "SSL", port));
-    broker.set_option("ssl.keystore.type", "PEM");
-    broker.set_option("ssl.keystore.location", &file("server.pem"));
-    broker.restart();
-    let store = file("clients.pem");
-    std::fs::copy(file("ca.pem"), &store).unwrap();
-    let options = [
-        ("listener.name.ssl.ssl.client.auth", "required"),
-        ("listener.name.ssl.ssl.truststore.type", "PEM"),
-        ("listener.name.ssl.ssl.truststore.location", &store),
-    ];
-    assert_eq!(change(&broker, &options), 0);
-    broker.stop();
-    std::fs::remove_file(&store).unwrap();
-    broker.restart();
-    Connection::open(&broker).check_api_versions();
-    assert!(!connects(port, &file("anonymous.properties")));
-    std::fs::copy(file("ca.pem"), &store).unwrap();
-    broker.wait_for_log("accepts connections again");
-    assert!(
-        connects(port, &file("client.properties"))
-            && !connects(port, &file("anonymous.properties"))
-    );
 }

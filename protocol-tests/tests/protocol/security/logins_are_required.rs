@@ -215,70 +215,6 @@ fn a_refusal_is_one_line_and_no_secret_is_shown() {
 }
 
 #[test]
-fn a_thousand_strangers_take_little_memory_and_delay_nobody() {
-    skip_unless_barnabas!();
-    let mut broker = prepare("hunter2");
-    // The frames that the strangers announce would use this budget up many times.
-    broker.set_option("queued.max.request.bytes", "1000000");
-    broker.set_option("socket.request.max.bytes", "1000000");
-    broker.restart();
-    let mut user = log_in(&broker);
-    user.create_topic_with_leaders("orders", 1);
-    let before = broker.anonymous_bytes();
-    let strangers: Vec<Connection> = (0..1000)
-        .map(|number| {
-            let mut stranger = handshake(&broker, 1, "PLAIN");
-            if number % 2 == 0 {
-                stranger.send(&[0, 8, 0, 0, 0, 36]).unwrap();
-            }
-            stranger
-        })
-        .collect();
-    user.produce("orders", -1, &[b"one"]);
-    log_in(&broker).produce("orders", -1, &[b"two"]);
-    let growth = broker.anonymous_bytes().saturating_sub(before);
-    println!("each stranger takes {} bytes", growth / 1000);
-    assert!(growth < 20 << 20, "{growth}");
-
-    let wrong = frame(2, 1, &SaslAuthenticateRequest::default());
-    let mut failing: Vec<_> = strangers.into_iter().skip(1).step_by(2).collect();
-    failing.iter_mut().for_each(|it| it.send(&wrong).unwrap());
-    failing
-        .iter_mut()
-        .for_each(|it| drop(it.receive().unwrap()));
-    let mut endless = handshake(&broker, 1, "PLAIN");
-    endless.send(&(524_288_i32 + 1).to_be_bytes()).unwrap();
-    endless.expect_closed("a message above sasl.server.max.receive.size");
-    user.produce("orders", -1, &[b"three"]);
-    broker.stop();
-    let lines = broker.output().matches("Failed authentication").count();
-    assert!((100..500).contains(&lines), "{lines}");
-}
-
-#[test]
-fn the_users_in_a_directory_of_apache_kafka_log_in() {
-    skip_unless_barnabas!();
-    let settings = [
-        (
-            "listener.security.protocol.map",
-            "PLAINTEXT:SASL_PLAINTEXT,CONTROLLER:PLAINTEXT",
-        ),
-        ("sasl.enabled.mechanisms", "SCRAM-SHA-256,SCRAM-SHA-512"),
-        ("sasl.mechanism.inter.broker.protocol", "SCRAM-SHA-256"),
-    ];
-    let mut broker = prepare_with_kafka_data("clean", &settings);
-    broker.restart();
-    for (user, bits) in [("admin", 256), ("alice", 256), ("alice", 512)] {
-        let line = format!(
-            "-L -X security.protocol=SASL_PLAINTEXT -X sasl.mechanism=SCRAM-SHA-{bits} \
-             -X sasl.username={user} -X sasl.password={user}-secret"
-        );
-        let listed = kcat(&broker, &line.split(' ').collect::<Vec<_>>());
-        assert!(String::from_utf8_lossy(&listed).contains(" 1 brokers:"));
-    }
-}
-
-#[test]
 fn a_node_without_a_controller_listener_is_formatted_with_a_user() {
     skip_unless_barnabas!();
     let mut broker = Broker::prepare(&[]);
@@ -460,4 +396,73 @@ fn a_node_with_logins_does_not_start_without_its_authorizer() {
         !status.success() && log.contains("StandardAuthorizer"),
         "{log}"
     );
+}
+
+#[cfg(feature = "later-tiers")]
+mod second {
+    use super::*;
+
+    #[test]
+    fn a_thousand_strangers_take_little_memory_and_delay_nobody() {
+        skip_unless_barnabas!();
+        let mut broker = prepare("hunter2");
+        // The frames that the strangers announce would use this budget up many times.
+        broker.set_option("queued.max.request.bytes", "1000000");
+        broker.set_option("socket.request.max.bytes", "1000000");
+        broker.restart();
+        let mut user = log_in(&broker);
+        user.create_topic_with_leaders("orders", 1);
+        let before = broker.anonymous_bytes();
+        let strangers: Vec<Connection> = (0..1000)
+            .map(|number| {
+                let mut stranger = handshake(&broker, 1, "PLAIN");
+                if number % 2 == 0 {
+                    stranger.send(&[0, 8, 0, 0, 0, 36]).unwrap();
+                }
+                stranger
+            })
+            .collect();
+        user.produce("orders", -1, &[b"one"]);
+        log_in(&broker).produce("orders", -1, &[b"two"]);
+        let growth = broker.anonymous_bytes().saturating_sub(before);
+        println!("each stranger takes {} bytes", growth / 1000);
+        assert!(growth < 20 << 20, "{growth}");
+
+        let wrong = frame(2, 1, &SaslAuthenticateRequest::default());
+        let mut failing: Vec<_> = strangers.into_iter().skip(1).step_by(2).collect();
+        failing.iter_mut().for_each(|it| it.send(&wrong).unwrap());
+        failing
+            .iter_mut()
+            .for_each(|it| drop(it.receive().unwrap()));
+        let mut endless = handshake(&broker, 1, "PLAIN");
+        endless.send(&(524_288_i32 + 1).to_be_bytes()).unwrap();
+        endless.expect_closed("a message above sasl.server.max.receive.size");
+        user.produce("orders", -1, &[b"three"]);
+        broker.stop();
+        let lines = broker.output().matches("Failed authentication").count();
+        assert!((100..500).contains(&lines), "{lines}");
+    }
+
+    #[test]
+    fn the_users_in_a_directory_of_apache_kafka_log_in() {
+        skip_unless_barnabas!();
+        let settings = [
+            (
+                "listener.security.protocol.map",
+                "PLAINTEXT:SASL_PLAINTEXT,CONTROLLER:PLAINTEXT",
+            ),
+            ("sasl.enabled.mechanisms", "SCRAM-SHA-256,SCRAM-SHA-512"),
+            ("sasl.mechanism.inter.broker.protocol", "SCRAM-SHA-256"),
+        ];
+        let mut broker = prepare_with_kafka_data("clean", &settings);
+        broker.restart();
+        for (user, bits) in [("admin", 256), ("alice", 256), ("alice", 512)] {
+            let line = format!(
+                "-L -X security.protocol=SASL_PLAINTEXT -X sasl.mechanism=SCRAM-SHA-{bits} \
+                 -X sasl.username={user} -X sasl.password={user}-secret"
+            );
+            let listed = kcat(&broker, &line.split(' ').collect::<Vec<_>>());
+            assert!(String::from_utf8_lossy(&listed).contains(" 1 brokers:"));
+        }
+    }
 }

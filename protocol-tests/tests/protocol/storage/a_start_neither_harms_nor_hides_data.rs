@@ -182,43 +182,6 @@ fn a_broker_that_joins_by_a_wrong_port_or_id_learns_the_way_out() {
 }
 
 #[test]
-fn a_rebuild_names_the_records_that_it_loses_and_brokers_keep_a_copy() {
-    skip_unless_barnabas!();
-    let mut cluster = Cluster::start_combined(3, QUICK_FAILOVER);
-    cluster.create_topic_on("t", &[&[1, 2, 3]], &[]);
-    cluster.write("t", &["kept"]);
-    cluster.kill(1);
-    cluster.wait_for_isr("t", &[2, 3]);
-    cluster.write("t", &["acknowledged later"]);
-    cluster.create_topic_on("newer", &[&[2]], &[]);
-    cluster.kill(2);
-    cluster.kill(3);
-    let mut rebuild = Command::new(binary());
-    rebuild.args(["quorum", "rebuild", "--execute", "--config"]);
-    rebuild.args([
-        cluster.node(1).write_properties(),
-        cluster.node(2).log_dir(),
-    ]);
-    let plan = String::from_utf8(rebuild.output().unwrap().stdout).unwrap();
-    for loss in [
-        "the offsets 1 to 1 of t-0, which node 2 has, if node 1 leads it",
-        "newer-0 in ",
-        "perhaps acknowledged records of t,",
-    ] {
-        assert!(plan.contains(loss), "{plan}");
-    }
-    cluster.start_all();
-    cluster.write("t", &["after the rebuild"]);
-    // Whichever replica leads, the record stays on the disks that had it.
-    cluster.equal_replicas("t");
-    for id in [2, 3] {
-        let segments = with_suffix(files_below(&cluster.node(id).log_dir()), ".log");
-        let mut contents = segments.iter().flat_map(fs::read);
-        assert!(contents.any(|it| String::from_utf8_lossy(&it).contains("acknowledged later")));
-    }
-}
-
-#[test]
 fn the_plan_of_a_restore_names_a_topic_that_is_newer_than_the_backup() {
     skip_unless_barnabas!();
     let mut broker = with_records(&[], &[]);
@@ -251,4 +214,46 @@ fn the_plan_of_a_restore_names_a_topic_that_is_newer_than_the_backup() {
         plan.contains(&loss) && !plan.contains(" t-0 in "),
         "{output:?}"
     );
+}
+
+#[cfg(feature = "later-tiers")]
+mod second {
+    use super::*;
+
+    #[test]
+    fn a_rebuild_names_the_records_that_it_loses_and_brokers_keep_a_copy() {
+        skip_unless_barnabas!();
+        let mut cluster = Cluster::start_combined(3, QUICK_FAILOVER);
+        cluster.create_topic_on("t", &[&[1, 2, 3]], &[]);
+        cluster.write("t", &["kept"]);
+        cluster.kill(1);
+        cluster.wait_for_isr("t", &[2, 3]);
+        cluster.write("t", &["acknowledged later"]);
+        cluster.create_topic_on("newer", &[&[2]], &[]);
+        cluster.kill(2);
+        cluster.kill(3);
+        let mut rebuild = Command::new(binary());
+        rebuild.args(["quorum", "rebuild", "--execute", "--config"]);
+        rebuild.args([
+            cluster.node(1).write_properties(),
+            cluster.node(2).log_dir(),
+        ]);
+        let plan = String::from_utf8(rebuild.output().unwrap().stdout).unwrap();
+        for loss in [
+            "the offsets 1 to 1 of t-0, which node 2 has, if node 1 leads it",
+            "newer-0 in ",
+            "perhaps acknowledged records of t,",
+        ] {
+            assert!(plan.contains(loss), "{plan}");
+        }
+        cluster.start_all();
+        cluster.write("t", &["after the rebuild"]);
+        // Whichever replica leads, the record stays on the disks that had it.
+        cluster.equal_replicas("t");
+        for id in [2, 3] {
+            let segments = with_suffix(files_below(&cluster.node(id).log_dir()), ".log");
+            let mut contents = segments.iter().flat_map(fs::read);
+            assert!(contents.any(|it| String::from_utf8_lossy(&it).contains("acknowledged later")));
+        }
+    }
 }

@@ -134,28 +134,33 @@ fn deleted_files_are_closed_however_they_are_deleted() {
     wait_until_closed(&broker, "snapshots of the metadata");
 }
 
-#[test]
-fn partitions_beyond_the_limit_of_open_files_work_and_lock_no_client_out() {
-    const PARTITIONS: i32 = 150;
-    skip_unless_barnabas!();
-    let mut broker = Broker::prepare(&[]);
-    broker.run_under(&["prlimit", "--nofile=256:256"]);
-    broker.restart();
-    assert!(broker.output().contains("the limit of open files is low"));
-    let mut client = Connection::open(&broker);
-    client.create_topic("many", PARTITIONS);
-    for partition in 0..PARTITIONS {
-        let mut request = wire::produce("many", -1, &[b"a record"]);
-        request.topic_data[0].partition_data[0].index = partition;
-        let response = client.call(9, &request);
-        assert_eq!(response.responses[0].partition_responses[0].error_code, 0);
+#[cfg(feature = "later-tiers")]
+mod second {
+    use super::*;
+
+    #[test]
+    fn partitions_beyond_the_limit_of_open_files_work_and_lock_no_client_out() {
+        const PARTITIONS: i32 = 150;
+        skip_unless_barnabas!();
+        let mut broker = Broker::prepare(&[]);
+        broker.run_under(&["prlimit", "--nofile=256:256"]);
+        broker.restart();
+        assert!(broker.output().contains("the limit of open files is low"));
+        let mut client = Connection::open(&broker);
+        client.create_topic("many", PARTITIONS);
+        for partition in 0..PARTITIONS {
+            let mut request = wire::produce("many", -1, &[b"a record"]);
+            request.topic_data[0].partition_data[0].index = partition;
+            let response = client.call(9, &request);
+            assert_eq!(response.responses[0].partition_responses[0].error_code, 0);
+        }
+        let mut others: Vec<_> = (0..30).map(|_| Connection::open(&broker)).collect();
+        others.iter_mut().for_each(Connection::check_api_versions);
+        broker.kill();
+        broker.restart();
+        let mut client = Connection::open(&broker);
+        assert!((0..PARTITIONS).all(|partition| client.end_offset("many", partition) == 1));
+        broker.kill();
+        assert!(!broker.output().contains("Too many open files"));
     }
-    let mut others: Vec<_> = (0..30).map(|_| Connection::open(&broker)).collect();
-    others.iter_mut().for_each(Connection::check_api_versions);
-    broker.kill();
-    broker.restart();
-    let mut client = Connection::open(&broker);
-    assert!((0..PARTITIONS).all(|partition| client.end_offset("many", partition) == 1));
-    broker.kill();
-    assert!(!broker.output().contains("Too many open files"));
 }

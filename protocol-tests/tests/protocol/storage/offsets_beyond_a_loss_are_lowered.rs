@@ -187,144 +187,6 @@ fn further_crashes_do_not_hide_a_loss_from_an_idle_group() {
 }
 
 #[test]
-fn a_consumer_that_starts_while_its_partition_is_offline_finds_the_loss() {
-    skip_unless_barnabas!();
-    let mut cluster = Cluster::start_combined(3, QUICK_GROUPS);
-    for (topic, node) in [("__consumer_offsets", 1), ("t", 3)] {
-        cluster.create_topic_on(topic, &[&[node]], &[("min.insync.replicas", "1")]);
-    }
-    produce(&mut cluster.connect(3), 10, "kept");
-    produce(&mut cluster.connect(3), 5, "lost");
-    commit(&mut cluster.connect(1), "g", 15);
-    lose_tail(cluster.node_mut(3), "t", 1);
-    cluster.write("t", &["new"; 8]);
-    cluster.stop(3);
-
-    let consumer = start_python_script("first_record.py", cluster.node(1), &[]);
-    consumer.wait_for_line(0, |it| it == "has fetched the offset 15", LIMIT);
-    cluster.restart(3);
-    let first = consumer.wait_for_line(0, |it| it.starts_with("starts"), LIMIT);
-    assert_eq!(first, "starts at 10");
-}
-
-/// Spring Kafka builds its commits without a leader epoch, and repeats them through an outage.
-#[test]
-fn the_late_commit_of_a_member_skips_no_new_record() {
-    skip_unless_barnabas!();
-    for protocol in ["classic", "consumer"] {
-        // Only before the producers does the commit lie beyond the end of the log.
-        for early_records in [0, 8] {
-            let (mut broker, ref mut client) = start();
-            produce(client, 10, "kept");
-            produce(client, 5, "lost");
-            let mut member = start_python_script("late_commit.py", &broker, &[protocol]);
-            member.wait_for_line(0, |it| it == "has read 15 and committed 12", LIMIT);
-            let client = &mut lose_tail(&mut broker, "t", 1);
-            for _ in 0..early_records {
-                produce(client, 1, "new");
-            }
-            member.write_line("commit");
-            assert!(member.wait_for_exit(LIMIT).success(), "{}", member.output());
-            for _ in early_records..8 {
-                produce(client, 1, "new");
-            }
-            let read = kcat(&broker, &["-G", "g", "-e", "-q", "t"]);
-            let read = String::from_utf8_lossy(&read);
-            assert_eq!(read, "new\n".repeat(8), "{protocol}, {early_records}");
-        }
-    }
-}
-
-#[test]
-fn running_consumers_without_leader_epochs_read_the_new_records() {
-    skip_unless_barnabas!();
-    // With three, their position is out of range.
-    for lost in [1, 3] {
-        let (mut broker, ref mut client) = start();
-        client.produce("t", -1, &[b"kept"]);
-        client.produce("t", -1, &vec![&b"lost"[..]; lost]);
-        let members = [
-            start_python_script("aiokafka_member.py", &broker, &["t", "aiokafka"]),
-            start_node_script("member.js", &broker, &["t", "kafkajs"]),
-        ];
-        let wait_for = |event: &str| {
-            for member in &members {
-                member.wait_for_line(0, |it| it.ends_with(event), Duration::from_secs(60));
-            }
-        };
-        wait_for(&format!("committed 0 {}", lost + 1));
-        members.iter().for_each(|it| it.signal(Signal::SIGSTOP));
-        lose_tail(&mut broker, "t", 1).produce("t", -1, &[b"first", b"second"]);
-        members.iter().for_each(|it| it.signal(Signal::SIGCONT));
-        wait_for("got 0 1 first");
-        let client = &mut Connection::open(&broker);
-        wait_until("the commits succeed", || {
-            ["aiokafka", "kafkajs"]
-                .iter()
-                .all(|it| stable_offset(client, it, "t") == Some(3))
-        });
-        assert_eq!(
-            members[1].output().matches("got 0 0 kept").count(),
-            1,
-            "{lost}"
-        );
-    }
-}
-
-#[test]
-fn the_transaction_of_a_member_that_is_ahead_is_aborted() {
-    skip_unless_barnabas!();
-    let (mut broker, ref mut client) = start();
-    produce(client, 1, "kept");
-    produce(client, 1, "lost");
-    let join = |broker: &Broker| {
-        let arguments = ["t", "g", "subscribe", "transaction"];
-        start_python_script("aiokafka_commits.py", broker, &arguments)
-    };
-    let next_result = |member: &RunningProgram, from| {
-        let is_result = |line: &str| line.starts_with("committed") || line.starts_with("failed");
-        member.wait_for_line(from, is_result, LIMIT)
-    };
-    let member = join(&broker);
-    member.wait_for_line(0, |it| it == "committed lost", LIMIT);
-    wait_for_state(client, "g", "CompleteCommit");
-    let lines = member.line_count();
-    member.signal(Signal::SIGSTOP);
-    lose_tail(&mut broker, "t", 1).produce("t", -1, &[b"first", b"second"]);
-    member.signal(Signal::SIGCONT);
-    assert_eq!(next_result(&member, lines), "failed IllegalGenerationError");
-    assert_eq!(next_result(&join(&broker), 0), "committed first");
-}
-
-#[test]
-fn aiokafka_with_assign_can_restart_before_the_producers() {
-    skip_unless_barnabas!();
-    let (mut broker, ref mut client) = start();
-    client.produce("t", -1, &[b"kept"]);
-    client.produce("t", -1, &[b"lost"]);
-    let read = |broker: &Broker| {
-        start_python_script(
-            "aiokafka_commits.py",
-            broker,
-            &["t", "g", "assign", "commit"],
-        )
-    };
-    read(&broker).wait_for_line(0, |it| it == "committed lost", LIMIT);
-    let client = &mut lose_tail(&mut broker, "t", 1);
-    let consumer = read(&broker);
-    broker.process().wait_for_line(
-        0,
-        |it| it.contains("continues with the first new one"),
-        LIMIT,
-    );
-    client.produce("t", -1, &[b"first"]);
-    assert_eq!(
-        consumer.wait_for_line(0, |it| it.starts_with("committed"), LIMIT),
-        "committed first"
-    );
-}
-
-#[test]
 fn a_share_group_gets_the_records_that_replace_finished_ones() {
     skip_unless_barnabas!();
     let (mut broker, ref mut client) = start();
@@ -346,4 +208,148 @@ fn a_share_group_gets_the_records_that_replace_finished_ones() {
     broker.restart();
     Connection::open(&broker).produce("t", -1, &[b"last"]);
     assert_eq!(work_off(&broker), [3]);
+}
+
+#[cfg(feature = "later-tiers")]
+mod second {
+    use super::*;
+
+    #[test]
+    fn a_consumer_that_starts_while_its_partition_is_offline_finds_the_loss() {
+        skip_unless_barnabas!();
+        let mut cluster = Cluster::start_combined(3, QUICK_GROUPS);
+        for (topic, node) in [("__consumer_offsets", 1), ("t", 3)] {
+            cluster.create_topic_on(topic, &[&[node]], &[("min.insync.replicas", "1")]);
+        }
+        produce(&mut cluster.connect(3), 10, "kept");
+        produce(&mut cluster.connect(3), 5, "lost");
+        commit(&mut cluster.connect(1), "g", 15);
+        lose_tail(cluster.node_mut(3), "t", 1);
+        cluster.write("t", &["new"; 8]);
+        cluster.stop(3);
+
+        let consumer = start_python_script("first_record.py", cluster.node(1), &[]);
+        consumer.wait_for_line(0, |it| it == "has fetched the offset 15", LIMIT);
+        cluster.restart(3);
+        let first = consumer.wait_for_line(0, |it| it.starts_with("starts"), LIMIT);
+        assert_eq!(first, "starts at 10");
+    }
+
+    /// Spring Kafka builds its commits without a leader epoch, and repeats them through an outage.
+    #[test]
+    fn the_late_commit_of_a_member_skips_no_new_record() {
+        skip_unless_barnabas!();
+        for protocol in ["classic", "consumer"] {
+            // Only before the producers does the commit lie beyond the end of the log.
+            for early_records in [0, 8] {
+                let (mut broker, ref mut client) = start();
+                produce(client, 10, "kept");
+                produce(client, 5, "lost");
+                let mut member = start_python_script("late_commit.py", &broker, &[protocol]);
+                member.wait_for_line(0, |it| it == "has read 15 and committed 12", LIMIT);
+                let client = &mut lose_tail(&mut broker, "t", 1);
+                for _ in 0..early_records {
+                    produce(client, 1, "new");
+                }
+                member.write_line("commit");
+                assert!(member.wait_for_exit(LIMIT).success(), "{}", member.output());
+                for _ in early_records..8 {
+                    produce(client, 1, "new");
+                }
+                let read = kcat(&broker, &["-G", "g", "-e", "-q", "t"]);
+                let read = String::from_utf8_lossy(&read);
+                assert_eq!(read, "new\n".repeat(8), "{protocol}, {early_records}");
+            }
+        }
+    }
+
+    #[test]
+    fn running_consumers_without_leader_epochs_read_the_new_records() {
+        skip_unless_barnabas!();
+        // With three, their position is out of range.
+        for lost in [1, 3] {
+            let (mut broker, ref mut client) = start();
+            client.produce("t", -1, &[b"kept"]);
+            client.produce("t", -1, &vec![&b"lost"[..]; lost]);
+            let members = [
+                start_python_script("aiokafka_member.py", &broker, &["t", "aiokafka"]),
+                start_node_script("member.js", &broker, &["t", "kafkajs"]),
+            ];
+            let wait_for = |event: &str| {
+                for member in &members {
+                    member.wait_for_line(0, |it| it.ends_with(event), Duration::from_secs(60));
+                }
+            };
+            wait_for(&format!("committed 0 {}", lost + 1));
+            members.iter().for_each(|it| it.signal(Signal::SIGSTOP));
+            lose_tail(&mut broker, "t", 1).produce("t", -1, &[b"first", b"second"]);
+            members.iter().for_each(|it| it.signal(Signal::SIGCONT));
+            wait_for("got 0 1 first");
+            let client = &mut Connection::open(&broker);
+            wait_until("the commits succeed", || {
+                ["aiokafka", "kafkajs"]
+                    .iter()
+                    .all(|it| stable_offset(client, it, "t") == Some(3))
+            });
+            assert_eq!(
+                members[1].output().matches("got 0 0 kept").count(),
+                1,
+                "{lost}"
+            );
+        }
+    }
+
+    #[test]
+    fn the_transaction_of_a_member_that_is_ahead_is_aborted() {
+        skip_unless_barnabas!();
+        let (mut broker, ref mut client) = start();
+        produce(client, 1, "kept");
+        produce(client, 1, "lost");
+        let join = |broker: &Broker| {
+            let arguments = ["t", "g", "subscribe", "transaction"];
+            start_python_script("aiokafka_commits.py", broker, &arguments)
+        };
+        let next_result = |member: &RunningProgram, from| {
+            let is_result =
+                |line: &str| line.starts_with("committed") || line.starts_with("failed");
+            member.wait_for_line(from, is_result, LIMIT)
+        };
+        let member = join(&broker);
+        member.wait_for_line(0, |it| it == "committed lost", LIMIT);
+        wait_for_state(client, "g", "CompleteCommit");
+        let lines = member.line_count();
+        member.signal(Signal::SIGSTOP);
+        lose_tail(&mut broker, "t", 1).produce("t", -1, &[b"first", b"second"]);
+        member.signal(Signal::SIGCONT);
+        assert_eq!(next_result(&member, lines), "failed IllegalGenerationError");
+        assert_eq!(next_result(&join(&broker), 0), "committed first");
+    }
+
+    #[test]
+    fn aiokafka_with_assign_can_restart_before_the_producers() {
+        skip_unless_barnabas!();
+        let (mut broker, ref mut client) = start();
+        client.produce("t", -1, &[b"kept"]);
+        client.produce("t", -1, &[b"lost"]);
+        let read = |broker: &Broker| {
+            start_python_script(
+                "aiokafka_commits.py",
+                broker,
+                &["t", "g", "assign", "commit"],
+            )
+        };
+        read(&broker).wait_for_line(0, |it| it == "committed lost", LIMIT);
+        let client = &mut lose_tail(&mut broker, "t", 1);
+        let consumer = read(&broker);
+        broker.process().wait_for_line(
+            0,
+            |it| it.contains("continues with the first new one"),
+            LIMIT,
+        );
+        client.produce("t", -1, &[b"first"]);
+        assert_eq!(
+            consumer.wait_for_line(0, |it| it.starts_with("committed"), LIMIT),
+            "committed first"
+        );
+    }
 }

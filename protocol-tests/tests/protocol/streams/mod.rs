@@ -1,5 +1,7 @@
 //! Streams groups, for which the model is Apache Kafka 4.4.
 
-mod applications_count_exactly_once;
-mod built_in_streams_groups_match_kafka;
-mod streams_groups_match_kafka;
+mod second {
+    mod applications_count_exactly_once;
+    mod built_in_streams_groups_match_kafka;
+    mod streams_groups_match_kafka;
+}

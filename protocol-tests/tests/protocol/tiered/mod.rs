@@ -12,6 +12,10 @@ mod store;
 mod stored_objects_stay_readable;
 mod the_store_outlasts_disks_and_lists;
 mod trouble_with_the_store_loses_nothing;
-mod uploads_empty_a_full_disk;
+
+#[cfg(feature = "later-tiers")]
+mod second {
+    mod uploads_empty_a_full_disk;
+}
 
 pub(crate) use self::store::{expect_of, settle_mark};

@@ -349,37 +349,6 @@ fn the_successor_of_a_restored_leader_continues_behind_adopted_segments() {
 }
 
 #[test]
-fn a_rebuilt_cluster_serves_local_records_without_the_list() {
-    skip_unless_barnabas!();
-    let store = Store::new();
-    let mut cluster = Cluster::start_three_brokers(&store.options(LIST_ON_ONE_BROKER));
-    cluster.create_topic_on("t", &[&[1, 2, 3]], &[SMALL_SEGMENTS, TIERED]);
-    cluster.create_topic_on("idle", &[&[1, 2, 3]], &[TIERED]);
-    cluster.write("idle", &["before the rebuild"]);
-    write(&mut cluster.connect(1), 0..3);
-    store.wait_for_segments(0..2);
-    (1..=4).for_each(|id| cluster.stop(id));
-    expect_of(cluster.node(4), REBUILD, 0, &[]);
-    cluster.start_all();
-    cluster.wait_until_in_sync("t");
-    cluster.write("t", &["after the rebuild"]);
-    let first = cluster.leader("__remote_log_metadata", 0);
-    cluster.stop(first);
-    let others = cluster.running_brokers();
-    cluster.wait_for_partitions("t", |all| others.contains(&all[0].leader));
-    let leader = cluster.leader("t", 0);
-    cluster.stop(leader);
-    let last = 6 - first - leader;
-    assert_eq!(first_reported_end(&cluster, last), 4);
-    let gave_up = "goes on without the list of segments";
-    assert!(!cluster.node(last).output().contains(gave_up));
-    cluster.wait_until("the idle topic is served", || {
-        let response = cluster.try_call(last, 7, &list_offsets("idle", 0, -1));
-        response.is_some_and(|it| it.topics[0].partitions[0].offset == 1)
-    });
-}
-
-#[test]
 fn a_restored_leader_waits_for_the_list_while_the_store_has_newer_records() {
     skip_unless_barnabas!();
     let store = Store::new();
@@ -574,4 +543,40 @@ fn a_transactional_producer_goes_on_after_a_restore() {
     producer.commit(&mut client);
     let committed = fetch("t", 12).with_isolation_level(1);
     assert_eq!(fetch_some(&mut client, &committed).last_stable_offset, 14);
+}
+
+#[cfg(feature = "later-tiers")]
+mod second {
+    use super::*;
+
+    #[test]
+    fn a_rebuilt_cluster_serves_local_records_without_the_list() {
+        skip_unless_barnabas!();
+        let store = Store::new();
+        let mut cluster = Cluster::start_three_brokers(&store.options(LIST_ON_ONE_BROKER));
+        cluster.create_topic_on("t", &[&[1, 2, 3]], &[SMALL_SEGMENTS, TIERED]);
+        cluster.create_topic_on("idle", &[&[1, 2, 3]], &[TIERED]);
+        cluster.write("idle", &["before the rebuild"]);
+        write(&mut cluster.connect(1), 0..3);
+        store.wait_for_segments(0..2);
+        (1..=4).for_each(|id| cluster.stop(id));
+        expect_of(cluster.node(4), REBUILD, 0, &[]);
+        cluster.start_all();
+        cluster.wait_until_in_sync("t");
+        cluster.write("t", &["after the rebuild"]);
+        let first = cluster.leader("__remote_log_metadata", 0);
+        cluster.stop(first);
+        let others = cluster.running_brokers();
+        cluster.wait_for_partitions("t", |all| others.contains(&all[0].leader));
+        let leader = cluster.leader("t", 0);
+        cluster.stop(leader);
+        let last = 6 - first - leader;
+        assert_eq!(first_reported_end(&cluster, last), 4);
+        let gave_up = "goes on without the list of segments";
+        assert!(!cluster.node(last).output().contains(gave_up));
+        cluster.wait_until("the idle topic is served", || {
+            let response = cluster.try_call(last, 7, &list_offsets("idle", 0, -1));
+            response.is_some_and(|it| it.topics[0].partitions[0].offset == 1)
+        });
+    }
 }

@@ -355,133 +355,138 @@ fn the_consumer_reads_to_the_end_or_the_last_records() {
     }
 }
 
-#[test]
-fn the_performance_tests_count_what_was_written_and_read() {
-    skip_unless_barnabas!();
-    let broker = Broker::start_with(SMALL_INTERNAL_TOPICS);
-    let mut client = Connection::open(&broker);
-    let servers = broker.bootstrap();
-    client.create_topic("t", 4);
-    let plain = format!(
-        "kafka-producer-perf-test.sh --topic t --num-records 4096 --record-size 256 --throughput -1 \
-         --producer-props bootstrap.servers={servers} acks=1"
-    );
-    assert!(
-        output("", &plain)
-            .lines()
-            .last()
-            .is_some_and(|it| it.starts_with("4096 records sent, ") && it.ends_with("99.9th."))
-    );
-    let read = output(
-        &servers,
-        "consumer-perf-test --topic t --num-records 4096 --timeout 80000",
-    );
-    let [names, figures] = [0, 1].map(|it| {
-        read.lines()
-            .nth(it)
-            .unwrap()
-            .split(", ")
-            .collect::<Vec<_>>()
-    });
-    assert_eq!(
-        (names.len(), figures.len(), figures[2], figures[4]),
-        (10, 10, "1.0000", "4096"),
-        "{read}"
-    );
+#[cfg(feature = "later-tiers")]
+mod second {
+    use super::*;
 
-    for (topic, rest) in [
-        ("large", "-1 --command-property acks=0 batch.size=1048576"),
-        ("slow", "2000 --command-property linger.ms=0"),
-    ] {
-        client.create_topic(topic, 2);
-        output(
+    #[test]
+    fn the_performance_tests_count_what_was_written_and_read() {
+        skip_unless_barnabas!();
+        let broker = Broker::start_with(SMALL_INTERNAL_TOPICS);
+        let mut client = Connection::open(&broker);
+        let servers = broker.bootstrap();
+        client.create_topic("t", 4);
+        let plain = format!(
+            "kafka-producer-perf-test.sh --topic t --num-records 4096 --record-size 256 --throughput -1 \
+             --producer-props bootstrap.servers={servers} acks=1"
+        );
+        assert!(
+            output("", &plain)
+                .lines()
+                .last()
+                .is_some_and(|it| it.starts_with("4096 records sent, ") && it.ends_with("99.9th."))
+        );
+        let read = output(
             &servers,
-            &format!(
-                "producer-perf-test --topic {topic} --num-records 2000 --record-size 1000 --throughput {rest}"
-            ),
+            "consumer-perf-test --topic t --num-records 4096 --timeout 80000",
         );
-        broker.wait_until("all are stored", || {
-            client.end_offset(topic, 0) + client.end_offset(topic, 1) == 2000
+        let [names, figures] = [0, 1].map(|it| {
+            read.lines()
+                .nth(it)
+                .unwrap()
+                .split(", ")
+                .collect::<Vec<_>>()
         });
-    }
-    assert!(
-        client.end_offset("slow", 0) % 2000 != 0,
-        "one partition has got all records"
-    );
-
-    let in_transactions =
-        "--num-records 50 --payload-monotonic --throughput 200 --transaction-duration-ms 50";
-    client.create_topic("numbers", 1);
-    output(
-        &servers,
-        &format!("producer-perf-test --topic numbers {in_transactions}"),
-    );
-    broker.wait_until("all are committed", || {
-        read_committed(&mut client, "numbers", 0).values.len() == 50
-    });
-    assert!(
-        client.end_offset("numbers", 0) > 51,
-        "it takes several transactions"
-    );
-
-    create_topic(&mut client, "small", &[("max.message.bytes", "100")]);
-    let refused = run_tool(
-        &servers,
-        "producer-perf-test --topic small --num-records 3 --record-size 200 --throughput -1",
-        "",
-    );
-    assert_says(&refused, 1, "0 records sent");
-}
-
-#[test]
-fn the_formatters_of_internal_topics_print_what_kafkas_do() {
-    skip_unless_barnabas!();
-    KafkaRelease::V4_4.select();
-    let mut tools = StockTools::start();
-    let broker = Broker::start_with(SMALL_INTERNAL_TOPICS);
-    let servers = broker.bootstrap();
-    let fill = "producer-perf-test --topic t --num-records 2 --payload-monotonic --throughput -1 --transactional-id id";
-    output(&servers, fill);
-    output(
-        &servers,
-        "console-consumer --topic t --group g --from-beginning --max-messages 2",
-    );
-    output(&servers, "consumer-groups --delete --group g");
-    output(
-        &servers,
-        "configs --alter --group q --add-config share.auto.offset.reset=earliest",
-    );
-    start_tool(
-        &servers,
-        "console-share-consumer --topic t --group q --max-messages 2",
-    )
-    .wait_for_exit(LIMIT);
-    for (topic, class) in [
-        ("__consumer_offsets", "OffsetsMessageFormatter"),
-        ("__consumer_offsets", "GroupMetadataMessageFormatter"),
-        ("__consumer_offsets", "ShareGroupMessageFormatter"),
-        ("__transaction_state", "TransactionLogMessageFormatter"),
-        (
-            "__share_group_state",
-            "group.share.ShareGroupStateMessageFormatter",
-        ),
-    ] {
-        let count = Connection::open(&broker).end_offset(topic, 0);
-        let line = format!(
-            "--topic {topic} --partition 0 --offset 0 --max-messages {count} --formatter org.apache.kafka.tools.consumer.{class}"
-        );
-        let theirs = tools.run_tool(
-            &broker,
-            "kafka-console-consumer",
-            &line.split(' ').collect::<Vec<_>>(),
-        );
-        assert!(theirs.contains("\"key\""), "{class}");
         assert_eq!(
+            (names.len(), figures.len(), figures[2], figures[4]),
+            (10, 10, "1.0000", "4096"),
+            "{read}"
+        );
+
+        for (topic, rest) in [
+            ("large", "-1 --command-property acks=0 batch.size=1048576"),
+            ("slow", "2000 --command-property linger.ms=0"),
+        ] {
+            client.create_topic(topic, 2);
             output(
                 &servers,
-                &format!("kafka-console-consumer.sh --bootstrap-server {servers} {line}")
-            ),
-            theirs
+                &format!(
+                    "producer-perf-test --topic {topic} --num-records 2000 --record-size 1000 --throughput {rest}"
+                ),
+            );
+            broker.wait_until("all are stored", || {
+                client.end_offset(topic, 0) + client.end_offset(topic, 1) == 2000
+            });
+        }
+        assert!(
+            client.end_offset("slow", 0) % 2000 != 0,
+            "one partition has got all records"
         );
+
+        let in_transactions =
+            "--num-records 50 --payload-monotonic --throughput 200 --transaction-duration-ms 50";
+        client.create_topic("numbers", 1);
+        output(
+            &servers,
+            &format!("producer-perf-test --topic numbers {in_transactions}"),
+        );
+        broker.wait_until("all are committed", || {
+            read_committed(&mut client, "numbers", 0).values.len() == 50
+        });
+        assert!(
+            client.end_offset("numbers", 0) > 51,
+            "it takes several transactions"
+        );
+
+        create_topic(&mut client, "small", &[("max.message.bytes", "100")]);
+        let refused = run_tool(
+            &servers,
+            "producer-perf-test --topic small --num-records 3 --record-size 200 --throughput -1",
+            "",
+        );
+        assert_says(&refused, 1, "0 records sent");
+    }
+
+    #[test]
+    fn the_formatters_of_internal_topics_print_what_kafkas_do() {
+        skip_unless_barnabas!();
+        KafkaRelease::V4_4.select();
+        let mut tools = StockTools::start();
+        let broker = Broker::start_with(SMALL_INTERNAL_TOPICS);
+        let servers = broker.bootstrap();
+        let fill = "producer-perf-test --topic t --num-records 2 --payload-monotonic --throughput -1 --transactional-id id";
+        output(&servers, fill);
+        output(
+            &servers,
+            "console-consumer --topic t --group g --from-beginning --max-messages 2",
+        );
+        output(&servers, "consumer-groups --delete --group g");
+        output(
+            &servers,
+            "configs --alter --group q --add-config share.auto.offset.reset=earliest",
+        );
+        start_tool(
+            &servers,
+            "console-share-consumer --topic t --group q --max-messages 2",
+        )
+        .wait_for_exit(LIMIT);
+        for (topic, class) in [
+            ("__consumer_offsets", "OffsetsMessageFormatter"),
+            ("__consumer_offsets", "GroupMetadataMessageFormatter"),
+            ("__consumer_offsets", "ShareGroupMessageFormatter"),
+            ("__transaction_state", "TransactionLogMessageFormatter"),
+            (
+                "__share_group_state",
+                "group.share.ShareGroupStateMessageFormatter",
+            ),
+        ] {
+            let count = Connection::open(&broker).end_offset(topic, 0);
+            let line = format!(
+                "--topic {topic} --partition 0 --offset 0 --max-messages {count} --formatter org.apache.kafka.tools.consumer.{class}"
+            );
+            let theirs = tools.run_tool(
+                &broker,
+                "kafka-console-consumer",
+                &line.split(' ').collect::<Vec<_>>(),
+            );
+            assert!(theirs.contains("\"key\""), "{class}");
+            assert_eq!(
+                output(
+                    &servers,
+                    &format!("kafka-console-consumer.sh --bootstrap-server {servers} {line}")
+                ),
+                theirs
+            );
+        }
     }
 }

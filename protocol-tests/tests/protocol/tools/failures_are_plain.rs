@@ -298,33 +298,6 @@ fn the_extension_of_a_schema_counts_in_upper_case_too() {
 }
 
 #[test]
-fn a_tool_without_tls_warns_once_and_names_the_remedy() {
-    skip_unless_barnabas!();
-    let mut broker = Broker::prepare(&[]);
-    broker.use_tls("none");
-    broker.restart();
-    let file = write(
-        &broker,
-        "client",
-        "default.api.timeout.ms=1000\nrequest.timeout.ms=1000",
-    );
-    for (tool, cause) in [
-        ("topics --list", "pass --command-config"),
-        ("broker-api-versions", "pass --command-config"),
-        ("balance", "TLS"),
-        ("top", "TLS"),
-    ] {
-        let line = format!("{tool} --command-config {file}");
-        let said = expect_failure(&broker, &line, cause).stderr;
-        assert!(
-            said.contains("TLS") && !said.contains("end of file"),
-            "{said}"
-        );
-        assert!(said.lines().count() <= 2, "{said}");
-    }
-}
-
-#[test]
 fn doing_nothing_for_a_wrong_name_is_a_failure() {
     skip_unless_barnabas!();
     let broker = Broker::start_with(&[("offsets.topic.num.partitions", "1")]);
@@ -377,4 +350,36 @@ fn a_consumer_whose_last_commit_is_refused_has_failed() {
         "console-consumer --topic t --group g --until-end",
         "not confirmed",
     );
+}
+
+#[cfg(feature = "later-tiers")]
+mod second {
+    use super::*;
+
+    #[test]
+    fn a_tool_without_tls_warns_once_and_names_the_remedy() {
+        skip_unless_barnabas!();
+        let mut broker = Broker::prepare(&[]);
+        broker.use_tls("none");
+        broker.restart();
+        let file = write(
+            &broker,
+            "client",
+            "default.api.timeout.ms=1000\nrequest.timeout.ms=1000",
+        );
+        for (tool, cause) in [
+            ("topics --list", "pass --command-config"),
+            ("broker-api-versions", "pass --command-config"),
+            ("balance", "TLS"),
+            ("top", "TLS"),
+        ] {
+            let line = format!("{tool} --command-config {file}");
+            let said = expect_failure(&broker, &line, cause).stderr;
+            assert!(
+                said.contains("TLS") && !said.contains("end of file"),
+                "{said}"
+            );
+            assert!(said.lines().count() <= 2, "{said}");
+        }
+    }
 }

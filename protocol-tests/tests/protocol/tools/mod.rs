@@ -1,13 +1,17 @@
 //! The command line, and the console tools over time.
 
-mod command_lines_have_the_effect_of_kafka;
 mod console_tools_follow_their_options;
-mod console_tools_outlast_trouble;
 mod described_offsets_are_restored;
 mod failures_are_plain;
 mod renamed_segments_are_dumped;
 mod the_command_line_helps;
 mod tools_count_the_local_part;
+
+#[cfg(feature = "later-tiers")]
+mod second {
+    mod command_lines_have_the_effect_of_kafka;
+    mod console_tools_outlast_trouble;
+}
 
 use std::process::Command;
 

@@ -77,28 +77,6 @@ fn every_command_has_a_line_of_help_and_a_misspelled_one_a_suggestion() {
 }
 
 #[test]
-fn shells_complete_commands_and_options() {
-    skip_unless_barnabas!();
-    for shell in ["zsh", "fish"] {
-        assert!(output("", &format!("completion {shell}")).contains("from-beginning"));
-    }
-    let script = output("", "completion bash");
-    for (words, completed) in [
-        ("console-c", "console-consumer"),
-        ("topics --replication-f", "--replication-factor"),
-        ("metadata-quorum describe --hum", "--human-readable"),
-        ("start --data", "--data-dir"),
-    ] {
-        let call = format!(
-            "{script}\nCOMP_WORDS=(barnabas {words}); COMP_CWORD=$((${{#COMP_WORDS[@]}} - 1))\n\
-             _barnabas barnabas \"${{COMP_WORDS[-1]}}\" \"${{COMP_WORDS[-2]}}\"; echo \"${{COMPREPLY[*]}}\"\n"
-        );
-        let output = run("bash", &mut Command::new("bash"), call.as_bytes(), LIMIT);
-        assert_eq!(output.expect_success().text().trim(), completed);
-    }
-}
-
-#[test]
 fn start_has_flags_for_the_port_the_data_and_the_resources() {
     skip_unless_barnabas!();
     let place = Broker::prepare(&[]);
@@ -157,6 +135,33 @@ fn a_failed_connection_says_at_once_what_to_pass() {
             let tool = start_tool(&format!("127.0.0.1:{port}"), line);
             let said = tool.wait_for_line(0, |it| it.contains(advice), LIMIT);
             assert!(said.contains("WARN"), "{said}");
+        }
+    }
+}
+
+#[cfg(feature = "later-tiers")]
+mod second {
+    use super::*;
+
+    #[test]
+    fn shells_complete_commands_and_options() {
+        skip_unless_barnabas!();
+        for shell in ["zsh", "fish"] {
+            assert!(output("", &format!("completion {shell}")).contains("from-beginning"));
+        }
+        let script = output("", "completion bash");
+        for (words, completed) in [
+            ("console-c", "console-consumer"),
+            ("topics --replication-f", "--replication-factor"),
+            ("metadata-quorum describe --hum", "--human-readable"),
+            ("start --data", "--data-dir"),
+        ] {
+            let call = format!(
+                "{script}\nCOMP_WORDS=(barnabas {words}); COMP_CWORD=$((${{#COMP_WORDS[@]}} - 1))\n\
+                 _barnabas barnabas \"${{COMP_WORDS[-1]}}\" \"${{COMP_WORDS[-2]}}\"; echo \"${{COMPREPLY[*]}}\"\n"
+            );
+            let output = run("bash", &mut Command::new("bash"), call.as_bytes(), LIMIT);
+            assert_eq!(output.expect_success().text().trim(), completed);
         }
     }
 }

@@ -59,56 +59,61 @@ fn capacity_reads_the_local_retention_of_an_applied_topic() {
     assert_eq!(local("plain"), Value::Null);
 }
 
-#[test]
-fn balance_plans_and_copies_only_the_local_bytes() {
-    skip_unless_barnabas!();
-    let store = tempfile::tempdir().unwrap();
-    let url = format!("file://{}", utf8(store.path()));
-    let cluster = Cluster::start_combined(
-        2,
-        &[
-            ("remote.log.storage.url", &url),
-            ("remote.log.manager.task.interval.ms", "100"),
-            ("rlmm.config.remote.log.metadata.topic.num.partitions", "1"),
-            (
-                "rlmm.config.remote.log.metadata.topic.replication.factor",
-                "2",
-            ),
-        ],
-    );
-    let servers = cluster.node(1).bootstrap();
-    let mut client = cluster.connect(1);
-    let create =
-        "topics --create --topic t --replica-assignment 1 --config remote.storage.enable=true";
-    output(&servers, create);
-    cluster.wait_until("the topic has a leader", || {
-        client.try_produce("t", &vec![0; 900_000]) == 0
-    });
-    let plan = "balance --topics t --replication-factor 2 --throttle 10kB";
-    let assert_planned = |bytes: &str, time: &str| {
-        let printed = output(&servers, plan);
-        let expected = [
-            format!("copies 1 replica ({bytes})"),
-            format!("Expected time: {time} at"),
-        ];
-        assert!(expected.iter().all(|it| printed.contains(it)), "{printed}");
-    };
-    assert_planned("900 kB", "1.5 min");
+#[cfg(feature = "later-tiers")]
+mod second {
+    use super::*;
 
-    set_option(&mut client, "t", "local.retention.ms", "1");
-    cluster.wait_until("the record has left the disk", || {
-        client.local_start_offset("t") == 1
-    });
-    set_option(&mut client, "t", "local.retention.ms", "3600000");
-    client.produce("t", -1, &[&[0; 4930]]);
-    assert_planned("5 kB", "1 s");
-    output(&servers, &format!("{plan} --execute"));
-    let segments = with_suffix(files_below(&cluster.node(2).log_dir().join("t-0")), "log");
-    assert_eq!(
-        segments
-            .iter()
-            .map(|it| it.metadata().unwrap().len())
-            .sum::<u64>(),
-        5000
-    );
+    #[test]
+    fn balance_plans_and_copies_only_the_local_bytes() {
+        skip_unless_barnabas!();
+        let store = tempfile::tempdir().unwrap();
+        let url = format!("file://{}", utf8(store.path()));
+        let cluster = Cluster::start_combined(
+            2,
+            &[
+                ("remote.log.storage.url", &url),
+                ("remote.log.manager.task.interval.ms", "100"),
+                ("rlmm.config.remote.log.metadata.topic.num.partitions", "1"),
+                (
+                    "rlmm.config.remote.log.metadata.topic.replication.factor",
+                    "2",
+                ),
+            ],
+        );
+        let servers = cluster.node(1).bootstrap();
+        let mut client = cluster.connect(1);
+        let create =
+            "topics --create --topic t --replica-assignment 1 --config remote.storage.enable=true";
+        output(&servers, create);
+        cluster.wait_until("the topic has a leader", || {
+            client.try_produce("t", &vec![0; 900_000]) == 0
+        });
+        let plan = "balance --topics t --replication-factor 2 --throttle 10kB";
+        let assert_planned = |bytes: &str, time: &str| {
+            let printed = output(&servers, plan);
+            let expected = [
+                format!("copies 1 replica ({bytes})"),
+                format!("Expected time: {time} at"),
+            ];
+            assert!(expected.iter().all(|it| printed.contains(it)), "{printed}");
+        };
+        assert_planned("900 kB", "1.5 min");
+
+        set_option(&mut client, "t", "local.retention.ms", "1");
+        cluster.wait_until("the record has left the disk", || {
+            client.local_start_offset("t") == 1
+        });
+        set_option(&mut client, "t", "local.retention.ms", "3600000");
+        client.produce("t", -1, &[&[0; 4930]]);
+        assert_planned("5 kB", "1 s");
+        output(&servers, &format!("{plan} --execute"));
+        let segments = with_suffix(files_below(&cluster.node(2).log_dir().join("t-0")), "log");
+        assert_eq!(
+            segments
+                .iter()
+                .map(|it| it.metadata().unwrap().len())
+                .sum::<u64>(),
+            5000
+        );
+    }
 }

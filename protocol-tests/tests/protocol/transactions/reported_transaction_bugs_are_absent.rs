@@ -286,54 +286,6 @@ fn old_producers_get_an_error_that_they_retry_while_there_is_no_coordinator() {
     }
 }
 
-#[test]
-fn the_next_coordinator_completes_a_prepared_transaction() {
-    const CONCURRENT_TRANSACTIONS: i16 = 51;
-    let nodes =
-        [Roles::Both, Roles::Broker, Roles::Broker].map(|roles| (BrokerKind::from_env(), roles));
-    let settings = [("transaction.state.log.num.partitions", "3")];
-    let mut cluster = Cluster::start(&nodes, &[QUICK_FAILOVER, &settings].concat());
-    cluster.create_topic_on("__transaction_state", &[&[1, 2], &[2, 1], &[3, 1]], &[]);
-    cluster.create_topic_on("t", &[&[1], &[3]], &[]);
-    let [mut next, mut coordinator, mut leader] =
-        [1, 2, 3].map(|id| Connection::open(cluster.node(id)));
-    for number in 0..1000 {
-        let id = id_in_partition(&format!("{number} grüße 😀"), number % 3, 3);
-        assert_eq!(
-            find_coordinator(&mut next, TRANSACTION, &id),
-            number % 3 + 1,
-            "the coordinator of {id} follows from its hash code"
-        );
-    }
-
-    let id = id_in_partition("writer", 1, 3);
-    let mut producer = TransactionalProducer::init(&mut coordinator, &id, V2);
-    producer.send(&mut next, "t", 0, "value");
-    producer.send(&mut leader, "t", 1, "value");
-    cluster.kill(3);
-    producer.commit(&mut coordinator);
-    cluster.kill(2);
-    wait_for_state(&mut next, &id, "PrepareCommit");
-    cluster.wait_until("only the partition without a marker is described", || {
-        describe_transaction(&mut next, &id).topics[0].partitions == [1]
-    });
-    assert_eq!(
-        next.call(4, &init_request(&id, 60_000)).error_code,
-        CONCURRENT_TRANSACTIONS,
-        "a prepared transaction is completed before the next one"
-    );
-    cluster.restart(3);
-    wait_for_state(&mut next, &id, "CompleteCommit");
-    for (partition, node) in [(0, 1), (1, 3)] {
-        let read = read_committed(&mut Connection::open(cluster.node(node)), "t", partition);
-        assert_eq!(
-            read.values,
-            ["value"],
-            "the next coordinator writes the missing marker"
-        );
-    }
-}
-
 /// Appends a record with a key of its own, which is so large that the next one starts a segment.
 fn fill_segment(client: &mut Connection, topic: &str) -> i64 {
     let record = Record {
@@ -358,86 +310,139 @@ fn committed_offsets(broker: &Broker, topic: &str) -> Vec<i64> {
     offsets.map(|offset| offset.parse().unwrap()).collect()
 }
 
-#[test]
-fn compaction_replaces_a_value_only_by_a_committed_one() {
-    let broker = Broker::start_with(&[("log.cleaner.backoff.ms", "20")]);
-    let client = &mut Connection::open(&broker);
-    for (topic, commit) in [("committed", true), ("aborted", false)] {
-        create_topic(
-            client,
-            topic,
-            &[
-                ("segment.bytes", "1048576"),
-                ("min.cleanable.dirty.ratio", "0"),
-            ],
-        );
-        let mut producer = TransactionalProducer::init(client, topic, V2);
-        producer.send(client, topic, 0, "old");
-        producer.commit(client);
-        wait_for_state(client, topic, "CompleteCommit");
-        let open = roll(client, topic) + 1;
-        producer.send(client, topic, 0, "new");
-        roll(client, topic);
-        set_option(client, topic, "cleanup.policy", "compact");
-        broker.wait_until("the stable part is compacted", || {
-            compacted_up_to(&broker, topic) > 0
-        });
-        assert_eq!(committed_offsets(&broker, topic), [0]);
-        assert!(compacted_up_to(&broker, topic) <= open);
+#[cfg(feature = "later-tiers")]
+mod second {
+    use super::*;
 
-        producer.end(client, commit);
-        wait_for_state(
-            client,
-            topic,
-            if commit {
-                "CompleteCommit"
-            } else {
-                "CompleteAbort"
-            },
-        );
-        let end = roll(client, topic);
-        broker.wait_until("everything is compacted", || {
-            compacted_up_to(&broker, topic) == end
+    #[test]
+    fn the_next_coordinator_completes_a_prepared_transaction() {
+        const CONCURRENT_TRANSACTIONS: i16 = 51;
+        let nodes = [Roles::Both, Roles::Broker, Roles::Broker]
+            .map(|roles| (BrokerKind::from_env(), roles));
+        let settings = [("transaction.state.log.num.partitions", "3")];
+        let mut cluster = Cluster::start(&nodes, &[QUICK_FAILOVER, &settings].concat());
+        cluster.create_topic_on("__transaction_state", &[&[1, 2], &[2, 1], &[3, 1]], &[]);
+        cluster.create_topic_on("t", &[&[1], &[3]], &[]);
+        let [mut next, mut coordinator, mut leader] =
+            [1, 2, 3].map(|id| Connection::open(cluster.node(id)));
+        for number in 0..1000 {
+            let id = id_in_partition(&format!("{number} grüße 😀"), number % 3, 3);
+            assert_eq!(
+                find_coordinator(&mut next, TRANSACTION, &id),
+                number % 3 + 1,
+                "the coordinator of {id} follows from its hash code"
+            );
+        }
+
+        let id = id_in_partition("writer", 1, 3);
+        let mut producer = TransactionalProducer::init(&mut coordinator, &id, V2);
+        producer.send(&mut next, "t", 0, "value");
+        producer.send(&mut leader, "t", 1, "value");
+        cluster.kill(3);
+        producer.commit(&mut coordinator);
+        cluster.kill(2);
+        wait_for_state(&mut next, &id, "PrepareCommit");
+        cluster.wait_until("only the partition without a marker is described", || {
+            describe_transaction(&mut next, &id).topics[0].partitions == [1]
         });
         assert_eq!(
-            committed_offsets(&broker, topic),
-            [if commit { open } else { 0 }]
+            next.call(4, &init_request(&id, 60_000)).error_code,
+            CONCURRENT_TRANSACTIONS,
+            "a prepared transaction is completed before the next one"
         );
+        cluster.restart(3);
+        wait_for_state(&mut next, &id, "CompleteCommit");
+        for (partition, node) in [(0, 1), (1, 3)] {
+            let read = read_committed(&mut Connection::open(cluster.node(node)), "t", partition);
+            assert_eq!(
+                read.values,
+                ["value"],
+                "the next coordinator writes the missing marker"
+            );
+        }
     }
-}
 
-/// As in Apache Kafka, retention does not wait for a transaction.
-#[test]
-fn a_transaction_stays_open_when_retention_deletes_its_first_records() {
-    let mut broker = Broker::start_with(&[
-        ("log.retention.check.interval.ms", "50"),
-        ("log.initial.task.delay.ms", "0"),
-    ]);
-    let client = &mut Connection::open(&broker);
-    create_topic(
-        client,
-        "t",
-        &[("segment.bytes", "1048576"), ("retention.bytes", "1")],
-    );
-    let mut producer = TransactionalProducer::init(client, "writer", V2);
-    producer.send(client, "t", 0, "deleted");
-    let start = roll(client, "t");
-    producer.send(client, "t", 0, "aborted");
-    broker.wait_until("the first segment is deleted", || {
-        client.start_offset("t") == start
-    });
-    assert!(committed_offsets(&broker, "t").is_empty());
-    broker.kill();
-    broker.restart();
-    assert!(
-        committed_offsets(&broker, "t").is_empty(),
-        "the last stable offset does not pass the open transaction"
-    );
+    #[test]
+    fn compaction_replaces_a_value_only_by_a_committed_one() {
+        let broker = Broker::start_with(&[("log.cleaner.backoff.ms", "20")]);
+        let client = &mut Connection::open(&broker);
+        for (topic, commit) in [("committed", true), ("aborted", false)] {
+            create_topic(
+                client,
+                topic,
+                &[
+                    ("segment.bytes", "1048576"),
+                    ("min.cleanable.dirty.ratio", "0"),
+                ],
+            );
+            let mut producer = TransactionalProducer::init(client, topic, V2);
+            producer.send(client, topic, 0, "old");
+            producer.commit(client);
+            wait_for_state(client, topic, "CompleteCommit");
+            let open = roll(client, topic) + 1;
+            producer.send(client, topic, 0, "new");
+            roll(client, topic);
+            set_option(client, topic, "cleanup.policy", "compact");
+            broker.wait_until("the stable part is compacted", || {
+                compacted_up_to(&broker, topic) > 0
+            });
+            assert_eq!(committed_offsets(&broker, topic), [0]);
+            assert!(compacted_up_to(&broker, topic) <= open);
 
-    let client = &mut Connection::open(&broker);
-    producer.abort(client);
-    producer.send(client, "t", 0, "committed");
-    producer.commit(client);
-    wait_for_state(client, "writer", "CompleteCommit");
-    assert_eq!(committed_offsets(&broker, "t"), [start + 3]);
+            producer.end(client, commit);
+            wait_for_state(
+                client,
+                topic,
+                if commit {
+                    "CompleteCommit"
+                } else {
+                    "CompleteAbort"
+                },
+            );
+            let end = roll(client, topic);
+            broker.wait_until("everything is compacted", || {
+                compacted_up_to(&broker, topic) == end
+            });
+            assert_eq!(
+                committed_offsets(&broker, topic),
+                [if commit { open } else { 0 }]
+            );
+        }
+    }
+
+    /// As in Apache Kafka, retention does not wait for a transaction.
+    #[test]
+    fn a_transaction_stays_open_when_retention_deletes_its_first_records() {
+        let mut broker = Broker::start_with(&[
+            ("log.retention.check.interval.ms", "50"),
+            ("log.initial.task.delay.ms", "0"),
+        ]);
+        let client = &mut Connection::open(&broker);
+        create_topic(
+            client,
+            "t",
+            &[("segment.bytes", "1048576"), ("retention.bytes", "1")],
+        );
+        let mut producer = TransactionalProducer::init(client, "writer", V2);
+        producer.send(client, "t", 0, "deleted");
+        let start = roll(client, "t");
+        producer.send(client, "t", 0, "aborted");
+        broker.wait_until("the first segment is deleted", || {
+            client.start_offset("t") == start
+        });
+        assert!(committed_offsets(&broker, "t").is_empty());
+        broker.kill();
+        broker.restart();
+        assert!(
+            committed_offsets(&broker, "t").is_empty(),
+            "the last stable offset does not pass the open transaction"
+        );
+
+        let client = &mut Connection::open(&broker);
+        producer.abort(client);
+        producer.send(client, "t", 0, "committed");
+        producer.commit(client);
+        wait_for_state(client, "writer", "CompleteCommit");
+        assert_eq!(committed_offsets(&broker, "t"), [start + 3]);
+    }
 }

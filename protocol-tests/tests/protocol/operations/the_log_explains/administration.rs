@@ -45,8 +45,9 @@ use protocol_tests::{BrokerKind, skip_unless_barnabas};
 use serde_json::{Value, json};
 
 use super::groups::join_request;
-use super::partitions::reassign;
-use super::{expect_line, find_all, has_fields, start_cluster_with_json, start_with_json};
+use super::{
+    expect_line, find_all, has_fields, reassign, start_cluster_with_json, start_with_json,
+};
 
 const AUDIT: &str = "barnabas::audit";
 const SECRET: &str = "open-sesame";

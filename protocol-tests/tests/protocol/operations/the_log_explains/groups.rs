@@ -67,67 +67,6 @@ fn lines_of_group(broker: &Broker) -> Vec<Value> {
 }
 
 #[test]
-fn the_life_of_a_consumer_is_in_the_log() {
-    skip_unless_barnabas!();
-    let (broker, _) = start(&[]);
-    kcat(
-        &broker,
-        &["-G", "g", "-X", "client.id=reader", "-e", "orders"],
-    );
-    let joined = "a member has joined";
-    let left = "a member has left";
-    let first =
-        json!({"message": BEGINS, "reason": joined, "client_id": "reader", "host": "/127.0.0.1"});
-    let member = &expect_line(&broker, first)["member"];
-    let end = expect_line(
-        &broker,
-        json!({"message": ENDED, "joined": member, "members": 1}),
-    );
-    assert!(
-        end["duration_ms"].is_u64() && end["generation"] == 1,
-        "{end}"
-    );
-    expect_line(
-        &broker,
-        json!({"message": BEGINS, "reason": left, "member": member}),
-    );
-    expect_line(
-        &broker,
-        json!({"message": ENDED, "left": member, "members": 0}),
-    );
-}
-
-#[test]
-fn a_rebalance_of_a_thousand_members_has_two_lines_and_is_not_replayed() {
-    skip_unless_barnabas!();
-    let (mut broker, mut client) = start(&[]);
-    let leader = join_and_sync(&mut client, &join_request("g", ""));
-    let join = |_| {
-        let mut member = Connection::open(&broker);
-        member.send(&frame(3, 0, &join_request("g", ""))).unwrap();
-        member
-    };
-    let members: Vec<_> = (1..1000).map(join).collect();
-    wait_until("all have joined", || {
-        member_count(&mut client) == Some(1000)
-    });
-    join_and_sync(&mut client, &join_request("g", &leader));
-    let end = expect_line(&broker, json!({"message": ENDED, "members": 1000}));
-    assert!(end["joined"].as_str().unwrap().ends_with(" and 994 more"));
-    assert_eq!(lines_of_group(&broker).len(), 4);
-
-    drop(members);
-    broker.stop();
-    broker.restart();
-    let mut client = Connection::open(&broker);
-    wait_until("the group is loaded", || {
-        member_count(&mut client) == Some(1000)
-    });
-    broker.stop();
-    assert_eq!(lines_of_group(&broker).len(), 4);
-}
-
-#[test]
 fn each_rebalance_of_a_classic_group_has_its_reason() {
     skip_unless_barnabas!();
     let (broker, mut client) = start(&[("group.min.session.timeout.ms", "1")]);
@@ -242,5 +181,75 @@ fn many_groups_give_a_summary_unless_the_level_is_debug() {
             .sum();
         let written = find_all(&broker, &json!({"message": BEGINS})).len();
         assert_eq!((written as u64 + omitted, omitted > 0), (500, has_summary));
+    }
+}
+
+#[cfg(feature = "later-tiers")]
+mod second {
+    use super::*;
+
+    #[test]
+    fn the_life_of_a_consumer_is_in_the_log() {
+        skip_unless_barnabas!();
+        let (broker, _) = start(&[]);
+        kcat(
+            &broker,
+            &["-G", "g", "-X", "client.id=reader", "-e", "orders"],
+        );
+        let joined = "a member has joined";
+        let left = "a member has left";
+        let first = json!({"message": BEGINS, "reason": joined, "client_id": "reader", "host": "/127.0.0.1"});
+        let member = &expect_line(&broker, first)["member"];
+        let end = expect_line(
+            &broker,
+            json!({"message": ENDED, "joined": member, "members": 1}),
+        );
+        assert!(
+            end["duration_ms"].is_u64() && end["generation"] == 1,
+            "{end}"
+        );
+        expect_line(
+            &broker,
+            json!({"message": BEGINS, "reason": left, "member": member}),
+        );
+        expect_line(
+            &broker,
+            json!({"message": ENDED, "left": member, "members": 0}),
+        );
+    }
+}
+
+#[cfg(feature = "later-tiers")]
+mod release {
+    use super::*;
+
+    #[test]
+    fn a_rebalance_of_a_thousand_members_has_two_lines_and_is_not_replayed() {
+        skip_unless_barnabas!();
+        let (mut broker, mut client) = start(&[]);
+        let leader = join_and_sync(&mut client, &join_request("g", ""));
+        let join = |_| {
+            let mut member = Connection::open(&broker);
+            member.send(&frame(3, 0, &join_request("g", ""))).unwrap();
+            member
+        };
+        let members: Vec<_> = (1..1000).map(join).collect();
+        wait_until("all have joined", || {
+            member_count(&mut client) == Some(1000)
+        });
+        join_and_sync(&mut client, &join_request("g", &leader));
+        let end = expect_line(&broker, json!({"message": ENDED, "members": 1000}));
+        assert!(end["joined"].as_str().unwrap().ends_with(" and 994 more"));
+        assert_eq!(lines_of_group(&broker).len(), 4);
+
+        drop(members);
+        broker.stop();
+        broker.restart();
+        let mut client = Connection::open(&broker);
+        wait_until("the group is loaded", || {
+            member_count(&mut client) == Some(1000)
+        });
+        broker.stop();
+        assert_eq!(lines_of_group(&broker).len(), 4);
     }
 }

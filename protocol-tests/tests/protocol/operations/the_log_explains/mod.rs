@@ -3,11 +3,20 @@
 mod administration;
 mod formats;
 mod groups;
-mod partitions;
 
+#[cfg(feature = "later-tiers")]
+mod second {
+    mod partitions;
+}
+
+use kafka_protocol::messages::alter_partition_reassignments_request::{
+    ReassignablePartition, ReassignableTopic,
+};
+use kafka_protocol::messages::{AlterPartitionReassignmentsRequest, BrokerId};
 use protocol_tests::Broker;
 use protocol_tests::cluster::Cluster;
 use protocol_tests::wait::LIMIT;
+use protocol_tests::wire::{Connection, topic_name};
 use serde_json::Value;
 
 fn use_json(node: &mut Broker) {
@@ -56,4 +65,20 @@ fn expect_line(node: &Broker, wanted: Value) -> Value {
     println!("waiting for {wanted}");
     let is_wanted = |line: &str| has_fields(&parse(line), &wanted);
     parse(&node.process().wait_for_line(0, is_wanted, LIMIT))
+}
+
+/// Starts the reassignment of partition 0, or cancels it.
+#[track_caller]
+fn reassign(client: &mut Connection, topic: &str, replicas: Option<&[i32]>) {
+    let replicas = replicas.map(|ids| ids.iter().copied().map(BrokerId).collect());
+    let topic = ReassignableTopic::default()
+        .with_name(topic_name(topic))
+        .with_partitions(vec![
+            ReassignablePartition::default().with_replicas(replicas),
+        ]);
+    let response = client.call(
+        0,
+        &AlterPartitionReassignmentsRequest::default().with_topics(vec![topic]),
+    );
+    assert_eq!(response.responses[0].partitions[0].error_code, 0);
 }

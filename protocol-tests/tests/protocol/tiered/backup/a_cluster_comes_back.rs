@@ -366,16 +366,22 @@ fn a_backup_of_the_first_format_is_restored_and_continued() {
     }
 }
 
-#[test]
-fn with_acls_the_broker_beside_the_active_controller_completes_cuts() {
-    skip_unless_barnabas!();
-    let site = Site::new();
-    let options = site.options(&[("controller.quorum.fetch.timeout.ms", "2000")]);
-    let mut cluster = acls::prepare_cluster(&[(BrokerKind::Barnabas, Roles::Both); 3], &options);
-    let metrics = MetricsEndpoint::enable(cluster.node_mut(1));
-    cluster.start_all();
-    wait_for_cut(cluster.node(1), metrics);
-    cluster.move_partition("__remote_log_metadata", &[cluster.active_controller()]);
-    acls::create(&mut cluster.connect(1), [acl("Deny Describe Cluster")]);
-    wait_for_cut(cluster.node(1), metrics);
+#[cfg(feature = "later-tiers")]
+mod second {
+    use super::*;
+
+    #[test]
+    fn with_acls_the_broker_beside_the_active_controller_completes_cuts() {
+        skip_unless_barnabas!();
+        let site = Site::new();
+        let options = site.options(&[("controller.quorum.fetch.timeout.ms", "2000")]);
+        let mut cluster =
+            acls::prepare_cluster(&[(BrokerKind::Barnabas, Roles::Both); 3], &options);
+        let metrics = MetricsEndpoint::enable(cluster.node_mut(1));
+        cluster.start_all();
+        wait_for_cut(cluster.node(1), metrics);
+        cluster.move_partition("__remote_log_metadata", &[cluster.active_controller()]);
+        acls::create(&mut cluster.connect(1), [acl("Deny Describe Cluster")]);
+        wait_for_cut(cluster.node(1), metrics);
+    }
 }

@@ -2,7 +2,11 @@
 
 mod a_cluster_comes_back;
 mod a_topic_comes_back;
-mod mistakes_can_be_undone;
 mod site;
 mod trouble_spares_the_backup;
-mod uploads_are_paced;
+
+#[cfg(feature = "later-tiers")]
+mod second {
+    mod mistakes_can_be_undone;
+    mod uploads_are_paced;
+}

@@ -66,30 +66,6 @@ fn the_backup_catches_up_with_a_store_that_was_away_while_a_tombstone_went() {
 }
 
 #[test]
-fn a_bucket_that_hangs_is_logged_before_its_requests_fail() {
-    skip_unless_barnabas!();
-    let Some(store) = Minio::start() else {
-        return skip("MinIO is not installed");
-    };
-    let site = Site::new();
-    let link = Link::to(&store.address());
-    let mut node = site.prepare(&[]);
-    minio::set_bucket_and_keys(&mut node.broker, &link.address());
-    let client = &mut node.start();
-    client.create_topic("t", 1);
-    node.wait_for_cut();
-    link.set_delay(Duration::from_secs(3600));
-    write(client, 0..2);
-    node.broker
-        .wait_for_log("not up to date: a cut is still waiting for the store");
-    link.set_delay(Duration::ZERO);
-    link.reset();
-    node.wait_for_cut();
-    node.destroy();
-    assert_log(&mut node.restore(""), 0..2);
-}
-
-#[test]
 fn damage_is_named_and_the_last_whole_cut_is_offered() {
     skip_unless_barnabas!();
     let site = Site::new();
@@ -316,47 +292,6 @@ fn a_damaged_batch_on_the_disk_is_reported_and_does_not_fill_the_store() {
 }
 
 #[test]
-fn the_backup_catches_up_with_a_store_that_was_full_while_a_log_was_purged() {
-    skip_unless_barnabas!();
-    let site = Site::new();
-    let Some(disk) = SmallFileSystem::mount(&site.store.path(), "4m") else {
-        return;
-    };
-    let (mut node, mut client) = start_saved(&site, &[]);
-    disk.fill();
-    write(&mut client, 10..20);
-    node.broker.wait_for_log("the backup is not up to date");
-    assert_eq!(delete_records(&mut client, "t", 15).0, 0);
-    node.expect("restore", 0, &["t: 0..10"]);
-    disk.free();
-    node.wait_for_cut();
-    node.destroy();
-    assert_log(&mut node.restore(""), 15..20);
-}
-
-#[test]
-fn a_store_that_is_full_after_a_restore_is_cleaned_up() {
-    skip_unless_barnabas!();
-    let site = Site::new();
-    let Some(disk) = SmallFileSystem::mount(&site.store.path(), "4m") else {
-        return;
-    };
-    let mut node = site.prepare(&[]);
-    let client = &mut node.start();
-    client.create_topic("erased", 1);
-    client.produce("erased", -1, &[&vec![1; 500_000]]);
-    node.wait_for_cut();
-    delete_topic(client, "erased");
-    node.wait_for_cut();
-    node.destroy();
-    node.expect("restore --execute", 0, &["is restored"]);
-    disk.fill();
-    node.broker.set_option("backup.retention.ms", "1000");
-    node.start();
-    node.broker.wait_for_log("the backup is up to date");
-}
-
-#[test]
 fn incomplete_cuts_expire_and_leave_the_last_complete_one_whole() {
     skip_unless_barnabas!();
     let site = Site::new();
@@ -400,4 +335,79 @@ fn incomplete_cuts_expire_and_leave_the_last_complete_one_whole() {
     );
     cluster.node_mut(1).kill();
     assert_eq!(site.prepare(&[]).restore("").fetch("saved", 0).len(), 1);
+}
+
+#[cfg(feature = "later-tiers")]
+mod second {
+    use super::*;
+
+    #[test]
+    fn the_backup_catches_up_with_a_store_that_was_full_while_a_log_was_purged() {
+        skip_unless_barnabas!();
+        let site = Site::new();
+        let Some(disk) = SmallFileSystem::mount(&site.store.path(), "4m") else {
+            return;
+        };
+        let (mut node, mut client) = start_saved(&site, &[]);
+        disk.fill();
+        write(&mut client, 10..20);
+        node.broker.wait_for_log("the backup is not up to date");
+        assert_eq!(delete_records(&mut client, "t", 15).0, 0);
+        node.expect("restore", 0, &["t: 0..10"]);
+        disk.free();
+        node.wait_for_cut();
+        node.destroy();
+        assert_log(&mut node.restore(""), 15..20);
+    }
+
+    #[test]
+    fn a_store_that_is_full_after_a_restore_is_cleaned_up() {
+        skip_unless_barnabas!();
+        let site = Site::new();
+        let Some(disk) = SmallFileSystem::mount(&site.store.path(), "4m") else {
+            return;
+        };
+        let mut node = site.prepare(&[]);
+        let client = &mut node.start();
+        client.create_topic("erased", 1);
+        client.produce("erased", -1, &[&vec![1; 500_000]]);
+        node.wait_for_cut();
+        delete_topic(client, "erased");
+        node.wait_for_cut();
+        node.destroy();
+        node.expect("restore --execute", 0, &["is restored"]);
+        disk.fill();
+        node.broker.set_option("backup.retention.ms", "1000");
+        node.start();
+        node.broker.wait_for_log("the backup is up to date");
+    }
+}
+
+#[cfg(feature = "later-tiers")]
+mod release {
+    use super::*;
+
+    #[test]
+    fn a_bucket_that_hangs_is_logged_before_its_requests_fail() {
+        skip_unless_barnabas!();
+        let Some(store) = Minio::start() else {
+            return skip("MinIO is not installed");
+        };
+        let site = Site::new();
+        let link = Link::to(&store.address());
+        let mut node = site.prepare(&[]);
+        minio::set_bucket_and_keys(&mut node.broker, &link.address());
+        let client = &mut node.start();
+        client.create_topic("t", 1);
+        node.wait_for_cut();
+        link.set_delay(Duration::from_secs(3600));
+        write(client, 0..2);
+        node.broker
+            .wait_for_log("not up to date: a cut is still waiting for the store");
+        link.set_delay(Duration::ZERO);
+        link.reset();
+        node.wait_for_cut();
+        node.destroy();
+        assert_log(&mut node.restore(""), 0..2);
+    }
 }

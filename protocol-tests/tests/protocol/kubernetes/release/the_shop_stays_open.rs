@@ -1,0 +1,143 @@
+//! The shop on a secured installation with registry, console and bucket.
+
+use std::fs;
+
+use protocol_tests::kubernetes::Kubernetes;
+use protocol_tests::log_dirs::utf8;
+use protocol_tests::page::commands_of;
+use protocol_tests::shop::{Addresses, Workload};
+use protocol_tests::tools::read_yaml;
+use protocol_tests::wait::wait_until;
+use serde_json::{Value, json};
+
+use crate::kubernetes::backlog;
+use crate::kubernetes::installation::{
+    DOMAIN, UPGRADE, add_backup, addresses, block, certify, create_secret, install,
+};
+
+const LOGIN: &str = "-X security.protocol=SASL_SSL -X ssl.ca.location=ca.crt \
+    -X sasl.mechanism=SCRAM-SHA-512 -X sasl.username=admin -X sasl.password=password-of-admin";
+
+#[test]
+fn while_the_cluster_rolls_grows_and_shrinks() {
+    let Some(cluster) = Kubernetes::start() else {
+        return;
+    };
+    let mut values = declare_shop(&cluster);
+    let Some(_store) = add_backup(&mut values) else {
+        return;
+    };
+    issue_certificate(&cluster);
+    install(&cluster, &values);
+    cluster.ask("helm test barnabas");
+    let mut shop = Workload::start(Addresses {
+        brokers: format!("{DOMAIN}:9092"),
+        registries: [0, 1, 2]
+            .map(|id| format!("https://barnabas-{id}.{DOMAIN}:8081"))
+            .join(","),
+        authority: utf8(&cluster.shell.home().join("ca.crt")).to_owned(),
+    });
+    shop.expect_intact("opening");
+    log_in_through_the_service(&cluster);
+
+    backlog::roll(&cluster, &[2, 1, 0], LOGIN);
+    shop.expect_intact("rolling update");
+    let rolled = addresses();
+
+    values["image"] = json!({"tag": "next"});
+    values["extraBrokers"] = 1.into();
+    install(&cluster, &values);
+    cluster.tool("balance --execute");
+    shop.expect_intact("growing");
+
+    values["extraBrokers"] = 0.into();
+    cluster.shell.write("values.yaml", &values.to_string());
+    cluster.shell.expect_refusal(UPGRADE, "barnabas-can-shrink");
+    let log = cluster.agent.log("barnabas-can-shrink");
+    assert!(
+        log.contains("barnabas balance --drain 3 --execute"),
+        "{log}"
+    );
+    cluster.follow(block("Adding and removing brokers", 0));
+    shop.expect_intact("shrinking");
+
+    cluster.ask(&format!("{UPGRADE} --set extraBrokers=1 --wait"));
+    cluster.tool("balance --execute");
+    cluster
+        .shell
+        .expect_refusal("helm rollback barnabas", "barnabas-can-shrink");
+    shop.expect_intact("growing with the former volume");
+
+    let certificate = issue_certificate(&cluster);
+    for id in 0..3 {
+        for port in [8080, 8081, 9091, 9092, 9093] {
+            let line = format!("openssl s_client -connect barnabas-{id}.{DOMAIN}:{port}");
+            wait_until(&line, || cluster.run(&line).text().contains(&certificate));
+        }
+    }
+    shop.expect_intact("renewal");
+    assert_eq!(addresses(), rolled);
+    let local = cluster.tool("get-offsets --topic orders --time earliest-local");
+    assert!(
+        !local.contains(":0\n"),
+        "no order is only in the store: {local}"
+    );
+}
+
+/// Moves the passwords of the shop's users to a Secret, and returns the values.
+fn declare_shop(cluster: &Kubernetes) -> Value {
+    let read = |file| read_yaml(&cluster.shell.home().join("fixtures/shop").join(file));
+    let topics = read("topics.yaml");
+    let mut users = read("users.yaml");
+    let mut passwords =
+        json!({"node": "a \"node's\" \\ $(password);\n", "admin": "password-of-admin\n"});
+    for (name, user) in users["users"].as_object_mut().unwrap() {
+        passwords[name] = user.as_object_mut().unwrap().remove("password").unwrap();
+    }
+    create_secret("barnabas-users", &passwords);
+    json!({
+        // Only the readiness probe protects the update.
+        "stopWaitSeconds": 0,
+        "tls": {"secret": "barnabas-tls"},
+        "auth": {"secret": "barnabas-users"},
+        "registry": {"enabled": true},
+        "console": {"enabled": true},
+        "topics": topics["topics"],
+        "groups": topics["groups"],
+        "users": users["users"],
+        "quotas": [{"user": "checkout", "producer_byte_rate": 10_000_000}],
+        "config": {
+            "remote.log.manager.task.interval.ms": 500,
+            "log.initial.task.delay.ms": 1000,
+            "log.retention.check.interval.ms": 1000,
+            "offsets.topic.num.partitions": 3,
+            "transaction.state.log.num.partitions": 3,
+            "share.coordinator.state.topic.num.partitions": 3,
+            "rlmm.config.remote.log.metadata.topic.num.partitions": 3,
+        },
+    })
+}
+
+/// Creates or renews the Secret, and returns its certificate.
+fn issue_certificate(cluster: &Kubernetes) -> String {
+    certify(cluster);
+    let create = commands_of(block("TLS and users", 0)).next().unwrap();
+    cluster.ask(&format!(
+        "{create} --dry-run=client --output=yaml | kubectl apply --filename -"
+    ));
+    fs::read_to_string(cluster.shell.home().join("tls.crt")).unwrap()
+}
+
+fn log_in_through_the_service(cluster: &Kubernetes) {
+    let curl = "curl --silent --show-error --cacert ca.crt https://barnabas-http.streams.svc";
+    let user = json!({"user": "shipping", "password": "password-of-shipping"});
+    let login = cluster.ask(&format!("{curl}:8080/api/login --json '{user}'"));
+    assert!(login.contains("\"session\""), "{login}");
+    let subjects = cluster.ask(&format!(
+        "{curl}:8081/subjects --user shipping:password-of-shipping"
+    ));
+    assert!(subjects.contains("orders-value"), "{subjects}");
+    cluster
+        .shell
+        .expect_refusal(&format!("{curl}:8081/subjects --fail"), "401");
+}

@@ -1,0 +1,146 @@
+//! What `helm template` shows without a cluster.
+
+use std::collections::BTreeSet;
+
+use protocol_tests::broker::binary;
+use protocol_tests::kubernetes::Shell;
+
+use crate::kubernetes::installation::CHART;
+
+/// The rendered StatefulSet after the first occurrence of `start`.
+fn render(shell: &Shell, arguments: &str, start: &str) -> String {
+    let set = shell.ask(&format!(
+        "helm template {arguments} {CHART} --show-only templates/statefulset.yaml"
+    ));
+    set.split_once(start).expect(start).1.to_owned()
+}
+
+#[test]
+fn the_cluster_id_depends_only_on_release_and_namespace() {
+    let Some(shell) = Shell::open() else { return };
+    let id = |arguments| {
+        render(&shell, arguments, "cluster.id=")
+            .split('"')
+            .next()
+            .unwrap()
+            .to_owned()
+    };
+    let ids = ["one -n a", "two -n a", "one -n b"].map(id);
+    // Another formula would lock installed clusters out of their volumes.
+    assert_eq!(ids[0], "2e484555901cad5e8dfd5A");
+    assert_eq!(
+        ids[0],
+        id("one -n a --is-upgrade --set extraBrokers=1,image.tag=next")
+    );
+    assert_eq!(BTreeSet::from(ids).len(), 3);
+}
+
+#[test]
+fn further_brokers_leave_the_pod_template_unchanged() {
+    let Some(shell) = Shell::open() else { return };
+    let values = "one --set auth.secret=a,zones.enabled=true,console.enabled=true,\
+        external.type=NodePort,external.allowPlaintext=true";
+    let template = |count| {
+        render(
+            &shell,
+            &format!("{values},extraBrokers={count}"),
+            "\n  template:",
+        )
+    };
+    assert_eq!(template(0), template(2));
+}
+
+#[test]
+fn the_tools_present_a_certificate_if_the_nodes_ask_for_one() {
+    let Some(shell) = Shell::open() else { return };
+    let has_keystore = |values| {
+        let arguments = format!("one --set 'tls.secret=a{values}'");
+        render(&shell, &arguments, "\n  template:").contains("--client-option=ssl.keystore")
+    };
+    assert!(has_keystore(",config.ssl\\.client\\.auth=required"));
+    assert!(!has_keystore(""));
+}
+
+#[test]
+fn optional_values_may_be_left_empty() {
+    let Some(shell) = Shell::open() else { return };
+    let values =
+        "auth.secret=a,console.enabled=true,external.type=NodePort,external.allowPlaintext=true";
+    let pods = |more| {
+        render(
+            &shell,
+            &format!("one --set {values}{more}"),
+            "\n  template:",
+        )
+    };
+    assert_eq!(
+        pods(
+            ",console.hosts=null,console.allowAnonymous=null,external.host=null,config=null,\
+            users=null,podLabels=null,podAnnotations=null,monitoring.labels=null,bucket.url=null"
+        ),
+        pods("")
+    );
+}
+
+#[test]
+fn the_chart_has_the_version_of_the_binary() {
+    let Some(shell) = Shell::open() else { return };
+    let output = shell.ask(&format!("'{}' --version", binary().display()));
+    let version = output.split_whitespace().nth(1).unwrap();
+    let chart = shell.ask(&format!("helm show chart {CHART}"));
+    for key in ["version", "appVersion"] {
+        assert!(
+            chart.contains(&format!("\n{key}: {version}\n")),
+            "{output}{chart}"
+        );
+    }
+}
+
+#[test]
+fn wrong_values_are_refused_with_their_reason() {
+    let Some(shell) = Shell::open() else { return };
+    let cases = "\
+        replicas=3 'replicas' not allowed
+        nodes=2 /nodes
+        nodes=null missing property 'nodes'
+        auth=null missing property 'auth'
+        auth.secret=null missing property 'secret'
+        tls.secret=null missing property 'secret'
+        backup.secret=null missing property 'secret'
+        stopWaitSeconds=null missing property 'stopWaitSeconds'
+        nodes=1,persistence.enabled=null missing property 'enabled'
+        extraBrokers=-1 /extraBrokers
+        clusterId=short /clusterId
+        auth.secret=a,users.shop.password=b 'password' not allowed
+        config.listeners=a config cannot set listeners
+        persistence.enabled=false only for a single pod
+        external.type=NodePort would let anyone read
+        auth.secret=a,tls.secret=b,external.type=NodePort set external.host
+        auth.secret=a,external.type=LoadBalancer,external.host=b needs {id}
+        auth.secret=a,external.type=NodePort,external.loadBalancerSourceRanges={b} use a firewall
+        users.shop.mechanisms={b} users need auth.secret
+        auth.secret=a,users.admin.mechanisms={b} super users
+        schemas.orders.schema=a need registry.enabled
+        backup.secret=a needs bucket.url
+        bucket.url=file:///var/lib/barnabas/backup needs its own volume
+        bucket.url=file:///b2,extraVolumeMounts[0].name=b,extraVolumeMounts[0].mountPath=/b needs its own volume
+        auth.secret=a,external.type=NodePort unencrypted
+        auth.secret=a,config.listener\\.name\\.client\\.sasl\\.enabled\\.mechanisms=PLAIN log in with SCRAM
+        config.sasl\\.enabled\\.mechanisms=SCRAM-SHA-512 no client has to log in
+        external.host=a needs external.type
+        zones.enabled=true,config.broker\\.rack=a remove it from config
+        topics.orders.replicas=4 more replicas than
+        nodes=1,config.default\\.replication\\.factor=3,topics.orders.partitions=1 more replicas than
+        topics.orders.config.remote\\.storage\\.enable=true needs bucket.url
+        monitoring.rules=alerts.yml use --set-file";
+    for (values, reason) in cases.lines().map(|it| it.trim().split_once(' ').unwrap()) {
+        shell.expect_refusal(
+            &format!("helm template one {CHART} --set '{values}'"),
+            reason,
+        );
+    }
+    shell.expect_refusal(
+        &format!("helm template one.two {CHART}"),
+        "cannot name the services",
+    );
+}

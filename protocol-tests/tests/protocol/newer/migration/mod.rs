@@ -1,5 +1,0 @@
-//! The move from Apache Kafka and back, by the commands of `docs/deploy/migration.md`.
-
-mod clusters_move_under_load;
-mod controllers_keep_committed_records;
-mod operator;
