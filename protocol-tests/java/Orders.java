@@ -16,7 +16,7 @@ import org.apache.kafka.clients.producer.ProducerRecord;
 import org.apache.kafka.common.serialization.ByteArrayDeserializer;
 import org.apache.kafka.common.serialization.ByteArraySerializer;
 
-/** The clients of an ordinary application. src/load/orders.rs describes the arguments, input and output. */
+/** The clients of an ordinary application. src/later_tiers/load/orders.rs describes the arguments, input and output. */
 public class Orders {
     private static final String TOPIC = "orders";
     private static final int VALUE_BYTES = 1000;

@@ -1,4 +1,4 @@
-"""The clients of an ordinary application. src/load/orders.rs describes the arguments, input and output."""
+"""The clients of an ordinary application. src/later_tiers/load/orders.rs describes the arguments, input and output."""
 
 import os
 import struct

@@ -50,7 +50,7 @@ pub fn built_in_tools_key(test_source: &str) -> Key {
         include_str!("group_steps.rs"),
         include_str!("stock.rs"),
         include_str!("tool_comparison.rs"),
-        include_str!("tool_steps.rs"),
+        include_str!("later_tiers/tool_steps.rs"),
     ];
     sources.into_iter().fold(Key::of_kafka(), Key::with_source)
 }

@@ -1,7 +1,7 @@
 """All applications of the shop but billing: applications.py BOOTSTRAP REGISTRIES AUTHORITY FIRST_NUMBER
 
-Each has a thread, its own clients and its own user. They end at a line of input. src/shop/mod.rs describes what they
-do, and src/shop/journal.rs their output.
+Each has a thread, its own clients and its own user. They end at a line of input. src/later_tiers/shop/mod.rs
+describes what they do, and src/later_tiers/shop/journal.rs their output.
 """
 
 import functools
@@ -21,7 +21,7 @@ INTERVAL_SECONDS = 0.2
 ORDERS_OF_A_SCHEMA = int(os.environ.get("PROTOCOL_TESTS_ORDERS_OF_A_SCHEMA", "10"))
 DEADLOCK_SECONDS = 20
 FLUSH_SECONDS = 10
-# src/shop/checker.rs has the same number.
+# src/later_tiers/shop/checker.rs has the same number.
 ARTICLES = 10
 
 # The ends of a share session, after which a queue delivers the unconfirmed jobs again.

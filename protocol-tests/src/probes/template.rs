@@ -2,7 +2,6 @@
 
 use serde_json::Value;
 
-use crate::load::batch::checksum;
 use crate::wire::now_ms;
 
 /// Values from earlier responses of a scenario, in the order in which their names were first used.
@@ -62,7 +61,7 @@ pub(super) fn fill_template(template: &str, variables: &Variables) -> Vec<u8> {
     out.extend(hex(rest));
     for (at, len) in checksums {
         let from = at + 4;
-        let sum = checksum(&out[from..from + len]);
+        let sum = crc_fast::crc32_iscsi(&out[from..from + len]);
         out[at..from].copy_from_slice(&sum.to_be_bytes());
     }
     out

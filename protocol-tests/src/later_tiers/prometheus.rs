@@ -25,7 +25,7 @@ use crate::wait::{LIMIT, pause, poll};
 pub const JOB: &str = "barnabas";
 
 /// The rules as they are shipped.
-pub const RULES: &str = include_str!("../../docker/prometheus/alerts.yml");
+pub const RULES: &str = include_str!("../../../docker/prometheus/alerts.yml");
 
 /// Results change only once a second, so more frequent queries would waste CPU time.
 const QUERY_INTERVAL: Duration = Duration::from_millis(300);

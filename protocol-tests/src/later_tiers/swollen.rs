@@ -1,9 +1,9 @@
 //! Requests of any API in which one array is as costly as a node admits, or claims a false length.
 //! They are generated from the broker's table of layouts.
 
-#[path = "../../src/common/protocol/layout/sample.rs"]
+#[path = "../../../src/common/protocol/layout/sample.rs"]
 mod sample;
-#[path = "../../src/common/protocol/layout/table.rs"]
+#[path = "../../../src/common/protocol/layout/table.rs"]
 mod table;
 
 use self::sample::{Content, write_body};

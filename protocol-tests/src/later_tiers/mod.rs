@@ -1,0 +1,22 @@
+//! The parts of the harness that the first tier does not need, and so does not compile. The root of
+//! the crate exports them. Their own tests are in the second tier.
+
+pub mod callgrind;
+pub mod checked_load;
+pub mod containers;
+pub mod first_message;
+pub mod group_scale;
+pub mod health;
+pub mod kubernetes;
+pub mod load;
+pub mod machines;
+pub mod memory_limit;
+pub mod minio;
+pub mod network;
+pub mod prometheus;
+pub mod recording_proxy;
+pub mod shop;
+pub mod slow_disk;
+pub mod swollen;
+pub mod text;
+pub mod tool_steps;
