@@ -1,8 +1,6 @@
 //! Bugs that users of other brokers reported about administration and large numbers of topics.
 //! The expected behaviour is that of Apache Kafka 4.1.2.
 
-use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
-use std::thread;
 use std::time::{Duration, Instant};
 
 use kafka_protocol::messages::alter_configs_request::{
@@ -21,7 +19,7 @@ use kafka_protocol::messages::{
 };
 use protocol_tests::topics::{APPEND, SET, SUBTRACT, TOPIC, alter_options};
 use protocol_tests::wire::{Connection, api_versions, str_bytes, topic_name};
-use protocol_tests::{Broker, BrokerKind, skip_unless_barnabas};
+use protocol_tests::{Broker, BrokerKind};
 
 /// Creates topics of one partition in one request.
 fn create_named_topics(connection: &mut Connection, names: &[String]) {
@@ -282,41 +280,10 @@ fn reassignments_and_elections_with_a_single_broker_match_kafka() {
     assert_eq!(rows, [("moved-0".to_owned(), 0)]);
 }
 
-fn slowest_produce_beside_metadata_requests(broker: &Broker) -> Duration {
-    let mut connection = Connection::open(broker);
-    let all = MetadataRequest::default().with_topics(None);
-    let done = AtomicBool::new(false);
-    let answered = AtomicUsize::new(0);
-    let slowest = thread::scope(|scope| {
-        for _ in 0..8 {
-            scope.spawn(|| {
-                let mut connection = Connection::open(broker);
-                loop {
-                    assert_eq!(connection.call(12, &all).topics.len(), 2_001);
-                    answered.fetch_add(1, Ordering::Relaxed);
-                    if done.load(Ordering::Relaxed) {
-                        break;
-                    }
-                }
-            });
-        }
-        broker.wait_until("the clients poll", || answered.load(Ordering::Relaxed) >= 8);
-        let slowest = (0..200)
-            .map(|_| {
-                let start = Instant::now();
-                connection.produce("wide", -1, &[b"a record"]);
-                start.elapsed()
-            })
-            .max();
-        done.store(true, Ordering::Relaxed);
-        slowest.unwrap()
-    });
-    println!("the slowest of 200 records took {slowest:?}");
-    slowest
-}
-
 #[cfg(feature = "later-tiers")]
 mod second {
+    use protocol_tests::skip_unless_barnabas;
+
     use super::*;
 
     #[test]
@@ -362,7 +329,45 @@ mod second {
 
 #[cfg(feature = "later-tiers")]
 mod release_alone {
+    use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+    use std::thread;
+
+    use protocol_tests::skip_unless_barnabas;
+
     use super::*;
+
+    fn slowest_produce_beside_metadata_requests(broker: &Broker) -> Duration {
+        let mut connection = Connection::open(broker);
+        let all = MetadataRequest::default().with_topics(None);
+        let done = AtomicBool::new(false);
+        let answered = AtomicUsize::new(0);
+        let slowest = thread::scope(|scope| {
+            for _ in 0..8 {
+                scope.spawn(|| {
+                    let mut connection = Connection::open(broker);
+                    loop {
+                        assert_eq!(connection.call(12, &all).topics.len(), 2_001);
+                        answered.fetch_add(1, Ordering::Relaxed);
+                        if done.load(Ordering::Relaxed) {
+                            break;
+                        }
+                    }
+                });
+            }
+            broker.wait_until("the clients poll", || answered.load(Ordering::Relaxed) >= 8);
+            let slowest = (0..200)
+                .map(|_| {
+                    let start = Instant::now();
+                    connection.produce("wide", -1, &[b"a record"]);
+                    start.elapsed()
+                })
+                .max();
+            done.store(true, Ordering::Relaxed);
+            slowest.unwrap()
+        });
+        println!("the slowest of 200 records took {slowest:?}");
+        slowest
+    }
 
     #[test]
     fn producers_are_not_delayed_by_large_metadata_responses() {

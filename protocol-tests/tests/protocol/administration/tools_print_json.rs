@@ -1,14 +1,11 @@
 //! The output of the tools for programs, and for terminals.
 
 use protocol_tests::acls::{self, ALLOW_EVERYONE, AUTHORIZER, acl};
-use protocol_tests::broker::binary;
 use protocol_tests::built_in_tools::run_built_in_tool;
 use protocol_tests::features::set_feature;
-use protocol_tests::log_dirs::utf8;
 use protocol_tests::metrics::commit;
 use protocol_tests::share::Member;
 use protocol_tests::stock::ToolOutput;
-use protocol_tests::tools::run_python_script;
 use protocol_tests::transactions::{TransactionVersion, TransactionalProducer};
 use protocol_tests::wait::wait_until;
 use protocol_tests::wire::Connection;
@@ -213,6 +210,10 @@ fn a_failure_or_an_action_without_a_document_prints_only_an_error() {
 
 #[cfg(feature = "later-tiers")]
 mod second {
+    use protocol_tests::broker::binary;
+    use protocol_tests::log_dirs::utf8;
+    use protocol_tests::tools::run_python_script;
+
     use super::*;
 
     #[test]

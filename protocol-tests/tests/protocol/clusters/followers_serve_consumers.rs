@@ -5,12 +5,8 @@ use std::time::Duration;
 use kafka_protocol::messages::fetch_response::PartitionData;
 use kafka_protocol::messages::{FetchRequest, FetchResponse};
 use kafka_protocol::records::RecordBatchDecoder;
-use protocol_tests::BrokerKind::{ApacheKafka, Barnabas};
 use protocol_tests::broker::is_barnabas_under_test;
-use protocol_tests::built_in_tools::run_built_in_tool;
-use protocol_tests::cluster::{Cluster, Roles};
-use protocol_tests::measure::trace_system_calls;
-use protocol_tests::quotas::set_quota;
+use protocol_tests::cluster::Cluster;
 use protocol_tests::racks::{RACK_AWARE, fetch_in_rack};
 use protocol_tests::replicas::PATIENT;
 use protocol_tests::topics::delete_topic;
@@ -18,12 +14,11 @@ use protocol_tests::transactions::{
     TRANSACTION, TransactionVersion, TransactionalProducer, find_coordinator, read_committed,
 };
 use protocol_tests::wire::{Connection, FOR_EVER_MS, frame};
-use protocol_tests::{Broker, BrokerKind, acls, skip_unless_barnabas};
+use protocol_tests::{Broker, skip_unless_barnabas};
 
 const OFFSET_OUT_OF_RANGE: i16 = 1;
 const UNKNOWN_TOPIC_OR_PARTITION: i16 = 3;
 const NOT_LEADER_OR_FOLLOWER: i16 = 6;
-const TOPIC_AUTHORIZATION_FAILED: i16 = 29;
 const UNKNOWN_LEADER_EPOCH: i16 = 75;
 
 const RACKS: &[&str] = &["a", "b", "c"];
@@ -209,7 +204,14 @@ fn a_selector_of_ones_own_causes_a_warning() {
 
 #[cfg(feature = "later-tiers")]
 mod second {
+    use protocol_tests::cluster::Roles;
+    use protocol_tests::measure::trace_system_calls;
+    use protocol_tests::quotas::set_quota;
+    use protocol_tests::{BrokerKind, acls};
+
     use super::*;
+
+    const TOPIC_AUTHORIZATION_FAILED: i16 = 29;
 
     #[test]
     fn a_follower_applies_quotas_and_acls_and_uses_sendfile() {
@@ -285,6 +287,10 @@ mod second {
 
 #[cfg(feature = "later-tiers")]
 mod release {
+    use protocol_tests::BrokerKind::{ApacheKafka, Barnabas};
+    use protocol_tests::built_in_tools::run_built_in_tool;
+    use protocol_tests::cluster::Roles;
+
     use super::*;
 
     #[test]

@@ -1,13 +1,10 @@
 //! The batches of an idempotent producer around a refusal that it retries. Apache Kafka lets a later
 //! batch overtake the refused one.
 
-use std::time::Duration;
-
 use kafka_protocol::messages::ProduceResponse;
 use protocol_tests::cluster::Cluster;
 use protocol_tests::replicas::PATIENT;
-use protocol_tests::tools::start_python_script_at;
-use protocol_tests::wait::{LIMIT, wait_until};
+use protocol_tests::wait::wait_until;
 use protocol_tests::wire::{Connection, FOR_EVER_MS, frame, produce, produce_in_sequence};
 use protocol_tests::{Broker, skip_unless_barnabas};
 
@@ -138,6 +135,11 @@ fn a_former_leader_confirms_what_it_had_committed_behind_a_waiting_request() {
 
 #[cfg(feature = "later-tiers")]
 mod second {
+    use std::time::Duration;
+
+    use protocol_tests::tools::start_python_script_at;
+    use protocol_tests::wait::LIMIT;
+
     use super::*;
 
     #[test]

@@ -3,11 +3,11 @@
 use bytes::Buf;
 
 use protocol_tests::acls::{self, AUTHORIZER, acl};
-use protocol_tests::broker::{Broker, BrokerKind};
+use protocol_tests::broker::BrokerKind;
 use protocol_tests::cluster::{Cluster, Roles};
 use protocol_tests::registry::Registry;
 use protocol_tests::skip_unless_barnabas;
-use protocol_tests::wire::{Connection, create_topics, fetch, frame, metadata, produce, raw_frame};
+use protocol_tests::wire::{Connection, create_topics, fetch, frame, produce, raw_frame};
 
 const KEY: i16 = 16964;
 const REQUEST: u8 = 0;
@@ -117,6 +117,9 @@ fn a_response_of_the_registry_that_is_too_large_for_the_node_is_refused() {
 
 #[cfg(feature = "later-tiers")]
 mod second {
+    use protocol_tests::broker::Broker;
+    use protocol_tests::wire::metadata;
+
     use super::*;
 
     #[test]

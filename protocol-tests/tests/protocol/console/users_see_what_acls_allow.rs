@@ -1,7 +1,5 @@
 //! Logins at the console, and the ACLs of its users.
 
-use std::process::Command;
-
 use kafka_protocol::messages::DeleteTopicsRequest;
 use serde_json::{Value, json};
 
@@ -9,11 +7,10 @@ use protocol_tests::acls::{self, AUTHORIZER, acl};
 use protocol_tests::broker::Broker;
 use protocol_tests::console::{Console, column, rows};
 use protocol_tests::dev::DevCluster;
-use protocol_tests::process::run;
 use protocol_tests::skip_unless_barnabas;
 use protocol_tests::topics::create_topic;
 use protocol_tests::users::create_user;
-use protocol_tests::wait::{LIMIT, wait_until};
+use protocol_tests::wait::wait_until;
 use protocol_tests::wire::{Connection, commit_request, produce, str_bytes, topic_name};
 
 use super::calls_show_and_change_the_cluster::commit;
@@ -269,6 +266,11 @@ fn a_refusal_has_its_cause_and_shows_no_hidden_option() {
 
 #[cfg(feature = "later-tiers")]
 mod second {
+    use std::process::Command;
+
+    use protocol_tests::process::run;
+    use protocol_tests::wait::LIMIT;
+
     use super::*;
 
     #[test]

@@ -6,12 +6,7 @@ use std::thread;
 use kafka_protocol::messages::ElectLeadersRequest;
 use protocol_tests::dev::DevCluster;
 use protocol_tests::skip_unless_barnabas;
-use protocol_tests::tools::start_python_script_at;
-use protocol_tests::transactions::TransactionVersion::V2;
-use protocol_tests::transactions::{
-    GROUP, TRANSACTION, TransactionalProducer, find_coordinator, read_committed, stable_offset,
-};
-use protocol_tests::wait::LIMIT;
+use protocol_tests::transactions::read_committed;
 use serde_json::{Value, json};
 
 /// Moves partition 0, and returns its replicas.
@@ -136,6 +131,13 @@ fn impossible_moves_are_refused() {
 
 #[cfg(feature = "later-tiers")]
 mod second {
+    use protocol_tests::tools::start_python_script_at;
+    use protocol_tests::transactions::TransactionVersion::V2;
+    use protocol_tests::transactions::{
+        GROUP, TRANSACTION, TransactionalProducer, find_coordinator, stable_offset,
+    };
+    use protocol_tests::wait::LIMIT;
+
     use super::*;
 
     #[test]

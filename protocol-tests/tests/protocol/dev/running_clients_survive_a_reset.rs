@@ -6,7 +6,6 @@ use std::time::{Duration, Instant};
 use protocol_tests::dev::DevCluster;
 use protocol_tests::share::{Member, Session, start_offset_and_lag};
 use protocol_tests::skip_unless_barnabas;
-use protocol_tests::tools::start_python_script_at;
 use protocol_tests::transactions::TransactionVersion::{V1, V2};
 use protocol_tests::transactions::{
     TransactionalProducer, describe_transaction, read_committed, stable_offset,
@@ -167,6 +166,8 @@ fn share_groups_have_no_lag_with_members_or_without() {
 
 #[cfg(feature = "later-tiers")]
 mod second {
+    use protocol_tests::tools::start_python_script_at;
+
     use super::*;
 
     #[test]

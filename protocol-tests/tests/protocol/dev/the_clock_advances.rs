@@ -12,13 +12,11 @@ use kafka_protocol::records::Record;
 use protocol_tests::cluster::create_request_on;
 use protocol_tests::dev::DevCluster;
 use protocol_tests::skip_unless_barnabas;
-use protocol_tests::tools::{read_with_kcat, start_python_script_at};
 use protocol_tests::topics::create_topic;
 use protocol_tests::transactions::TransactionVersion::V2;
 use protocol_tests::transactions::{
     TransactionalProducer, describe_transaction, read_committed, stable_offset,
 };
-use protocol_tests::wait::LIMIT;
 use protocol_tests::wire::{self, Connection, encode_batch, now_ms, record, str_bytes, topic_name};
 use serde_json::json;
 
@@ -393,6 +391,9 @@ fn a_token_ages_once_by_each_jump_also_after_a_reset_or_a_stop() {
 
 #[cfg(feature = "later-tiers")]
 mod second {
+    use protocol_tests::tools::{read_with_kcat, start_python_script_at};
+    use protocol_tests::wait::LIMIT;
+
     use super::*;
 
     #[test]

@@ -8,7 +8,6 @@ use protocol_tests::dev::{DevCluster, Reply};
 use protocol_tests::http;
 use protocol_tests::share::{ACCEPT, Member, Session};
 use protocol_tests::skip_unless_barnabas;
-use protocol_tests::tools::start_python_script_at;
 use protocol_tests::transactions::TransactionVersion::V2;
 use protocol_tests::transactions::TransactionalProducer;
 use protocol_tests::wait::{LIMIT, poll, wait_until};
@@ -233,6 +232,8 @@ fn waits_are_limited_and_end_with_their_connections() {
 
 #[cfg(feature = "later-tiers")]
 mod second {
+    use protocol_tests::tools::start_python_script_at;
+
     use super::*;
 
     #[test]

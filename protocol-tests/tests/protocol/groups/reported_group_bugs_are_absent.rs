@@ -4,9 +4,7 @@
 use std::time::Duration;
 
 use kafka_protocol::messages::*;
-use protocol_tests::log_dirs::{names_in, utf8};
-use protocol_tests::tools::run_stock_tool;
-use protocol_tests::topics::set_option;
+use protocol_tests::log_dirs::names_in;
 use protocol_tests::wait::wait_until;
 use protocol_tests::wire::{Connection, FOR_EVER_MS, frame, group_id, str_bytes, topic_name};
 use protocol_tests::{Broker, BrokerKind};
@@ -433,6 +431,10 @@ fn an_unknown_member_gets_an_error_in_every_leave_group_version() {
 
 #[cfg(feature = "later-tiers")]
 mod second {
+    use protocol_tests::log_dirs::utf8;
+    use protocol_tests::tools::run_stock_tool;
+    use protocol_tests::topics::set_option;
+
     use super::*;
 
     #[test]

@@ -5,12 +5,12 @@ use std::fs;
 use std::path::PathBuf;
 
 use kafka_protocol::records::{Record, RecordBatchDecoder};
-use protocol_tests::BrokerKind::{ApacheKafka, Barnabas};
+use protocol_tests::BrokerKind::Barnabas;
 use protocol_tests::cluster::{Cluster, Roles};
 use protocol_tests::log_dirs::files_below;
 use protocol_tests::recording::checksum;
 use protocol_tests::wire::{Connection, encode_batch, record};
-use protocol_tests::{Broker, KafkaRelease, skip_unless_barnabas};
+use protocol_tests::{Broker, skip_unless_barnabas};
 
 fn checksums(node: &Broker) -> BTreeMap<PathBuf, u64> {
     let files = files_below(&node.log_dir()).into_iter();
@@ -113,6 +113,9 @@ fn a_broker_and_a_controller_leave_a_newer_directory_as_it_is() {
 
 #[cfg(feature = "later-tiers")]
 mod release {
+    use protocol_tests::BrokerKind::ApacheKafka;
+    use protocol_tests::KafkaRelease;
+
     use super::*;
 
     /// Kafka 4.4 has the first level of its successor as an unstable one.

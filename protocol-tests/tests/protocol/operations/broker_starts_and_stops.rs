@@ -3,16 +3,14 @@
 use std::fs;
 use std::path::Path;
 use std::process::Command;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use kafka_protocol::messages::metadata_response::MetadataResponse;
 use kafka_protocol::messages::{DescribeClusterRequest, FindCoordinatorRequest, MetadataRequest};
 use nix::sys::signal::Signal;
 use protocol_tests::broker::{binary, free_port, without_kafka_variables};
-use protocol_tests::installation::tests_dir;
 use protocol_tests::process::{Output, RunningProgram, run};
-use protocol_tests::tools::tools_dir;
-use protocol_tests::wire::{Connection, fetch, frame, metadata};
+use protocol_tests::wire::{Connection, metadata};
 use protocol_tests::{Broker, skip_unless_barnabas};
 use tempfile::TempDir;
 
@@ -450,6 +448,9 @@ fn assert_advertised(client: &mut Connection, host: &str, port: u16) {
 
 #[cfg(feature = "later-tiers")]
 mod second {
+    use protocol_tests::installation::tests_dir;
+    use protocol_tests::tools::tools_dir;
+
     use super::*;
 
     /// The `config/server.properties` of Apache Kafka 4.1, except for ports and directories.
@@ -516,6 +517,10 @@ mod second {
 
 #[cfg(feature = "later-tiers")]
 mod release {
+    use std::time::Instant;
+
+    use protocol_tests::wire::{fetch, frame};
+
     use super::*;
 
     #[test]

@@ -11,48 +11,15 @@ mod release {
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::process::Command;
 use std::time::Duration;
 
-use protocol_tests::broker::{binary, free_port};
 use protocol_tests::installation::tests_dir;
-use protocol_tests::log_dirs::{extract_to_log_dir, files_below, names_in, utf8};
-use protocol_tests::process::run;
-use protocol_tests::timeouts::keep_default_timeouts;
-use protocol_tests::tools::{run_python_script, start_python_script_at};
-use protocol_tests::wire::Connection;
-use protocol_tests::{Broker, BrokerKind, skip_unless_barnabas, topics};
+use protocol_tests::log_dirs::{files_below, utf8};
 
 const LIMIT: Duration = Duration::from_secs(60);
 
 fn releases_dir() -> PathBuf {
     tests_dir().join("fixtures/releases")
-}
-
-/// The names of all stored releases.
-fn release_names() -> Vec<String> {
-    let names = names_in(&releases_dir()).into_iter();
-    let names = names.filter_map(|name| name.strip_suffix(".tar.gz").map(str::to_owned));
-    let all: Vec<_> = names.collect();
-    assert!(!all.is_empty(), "there is no data directory of any release");
-    all
-}
-
-/// A stopped broker with the data directory and the `server.properties` of a release.
-fn broker_with_data_of(release: &str) -> Broker {
-    let mut broker = Broker::prepare(&[]);
-    broker.use_kafka_settings();
-    let archive = releases_dir().join(format!("{release}.tar.gz"));
-    extract_to_log_dir(&archive, &broker);
-    let properties = fs::read_to_string(broker.log_dir().join("server.properties")).unwrap();
-    for (key, value) in properties.lines().filter_map(|line| line.split_once('=')) {
-        broker.set_option(key, value);
-    }
-    let data = broker.log_dir().display().to_string();
-    broker.set_option("log.dirs", &format!("{data}/a,{data}/b"));
-    // Compaction would remove records that the release has stored.
-    broker.set_option("log.cleaner.enable", "false");
-    broker
 }
 
 /// All files below a directory with their contents, except for those that are about to be deleted.
@@ -92,36 +59,72 @@ fn assert_format_is_kept(before: &BTreeMap<PathBuf, Vec<u8>>, after: &BTreeMap<P
     assert_eq!(format_versions(before), format_versions(after));
 }
 
-/// Each option with its scope and default, and each metric with its type and labels, that any
-/// release had. The oldest come last.
-fn released_options_and_metrics() -> Vec<[String; 4]> {
-    let lines = fs::read_to_string(releases_dir().join("options-and-metrics.tsv")).unwrap();
-    let fields = |line: &str| {
-        let fields: Vec<_> = line.split('\t').map(str::to_owned).collect();
-        fields.try_into().expect("four fields")
-    };
-    lines.lines().rev().map(fields).collect()
-}
-
-fn run_barnabas(arguments: &[&str]) -> String {
-    let mut command = Command::new(binary());
-    let output = run("barnabas", command.args(arguments), b"", LIMIT);
-    output.expect_success().text()
-}
-
-/// The type, name and label names of a metric.
-fn type_name_and_label_names(sample: &str) -> String {
-    let words: Vec<_> = sample.split(' ').collect();
-    let labels = words[2]
-        .split(',')
-        .map(|label| label.split('=').next().unwrap());
-    let labels: Vec<_> = labels.collect();
-    format!("{} {} {}", words[0], words[1], labels.join(","))
-}
-
 #[cfg(feature = "later-tiers")]
 mod second {
+    use std::process::Command;
+
+    use protocol_tests::broker::{binary, free_port};
+    use protocol_tests::log_dirs::{extract_to_log_dir, names_in};
+    use protocol_tests::process::run;
+    use protocol_tests::timeouts::keep_default_timeouts;
+    use protocol_tests::tools::{run_python_script, start_python_script_at};
+    use protocol_tests::wire::Connection;
+    use protocol_tests::{Broker, BrokerKind, skip_unless_barnabas, topics};
+
     use super::*;
+
+    /// The names of all stored releases.
+    fn release_names() -> Vec<String> {
+        let names = names_in(&releases_dir()).into_iter();
+        let names = names.filter_map(|name| name.strip_suffix(".tar.gz").map(str::to_owned));
+        let all: Vec<_> = names.collect();
+        assert!(!all.is_empty(), "there is no data directory of any release");
+        all
+    }
+
+    /// A stopped broker with the data directory and the `server.properties` of a release.
+    fn broker_with_data_of(release: &str) -> Broker {
+        let mut broker = Broker::prepare(&[]);
+        broker.use_kafka_settings();
+        let archive = releases_dir().join(format!("{release}.tar.gz"));
+        extract_to_log_dir(&archive, &broker);
+        let properties = fs::read_to_string(broker.log_dir().join("server.properties")).unwrap();
+        for (key, value) in properties.lines().filter_map(|line| line.split_once('=')) {
+            broker.set_option(key, value);
+        }
+        let data = broker.log_dir().display().to_string();
+        broker.set_option("log.dirs", &format!("{data}/a,{data}/b"));
+        // Compaction would remove records that the release has stored.
+        broker.set_option("log.cleaner.enable", "false");
+        broker
+    }
+
+    /// Each option with its scope and default, and each metric with its type and labels, that any
+    /// release had. The oldest come last.
+    fn released_options_and_metrics() -> Vec<[String; 4]> {
+        let lines = fs::read_to_string(releases_dir().join("options-and-metrics.tsv")).unwrap();
+        let fields = |line: &str| {
+            let fields: Vec<_> = line.split('\t').map(str::to_owned).collect();
+            fields.try_into().expect("four fields")
+        };
+        lines.lines().rev().map(fields).collect()
+    }
+
+    fn run_barnabas(arguments: &[&str]) -> String {
+        let mut command = Command::new(binary());
+        let output = run("barnabas", command.args(arguments), b"", LIMIT);
+        output.expect_success().text()
+    }
+
+    /// The type, name and label names of a metric.
+    fn type_name_and_label_names(sample: &str) -> String {
+        let words: Vec<_> = sample.split(' ').collect();
+        let labels = words[2]
+            .split(',')
+            .map(|label| label.split('=').next().unwrap());
+        let labels: Vec<_> = labels.collect();
+        format!("{} {} {}", words[0], words[1], labels.join(","))
+    }
 
     #[test]
     fn the_data_of_each_release_is_readable() {

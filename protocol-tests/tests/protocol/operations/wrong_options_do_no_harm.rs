@@ -3,233 +3,32 @@
 
 mod ignored_lines_are_errors;
 
-use std::collections::BTreeMap;
-use std::fs;
-use std::path::{Path, PathBuf};
-use std::process::Command;
 use std::time::Duration;
 
-use kafka_protocol::messages::incremental_alter_configs_request::{
-    AlterConfigsResource, AlterableConfig,
-};
-use kafka_protocol::messages::{FindCoordinatorRequest, IncrementalAlterConfigsRequest};
-use protocol_tests::broker::{CLUSTER_ID, binary, free_port, without_kafka_variables};
-use protocol_tests::cluster::{Cluster, Discovery, Roles};
-use protocol_tests::log_dirs::{files_below, utf8};
-use protocol_tests::process::{RunningProgram, run};
-use protocol_tests::timeouts::SHORT_SESSION;
-use protocol_tests::wire::{Connection, list_offsets, str_bytes};
-use protocol_tests::{Broker, BrokerKind, skip_unless_barnabas};
-use uuid::Uuid;
+use protocol_tests::BrokerKind;
+use protocol_tests::cluster::Roles;
 
-use Mistake::{LeftOut, Misspelled, Value, ValueOfNext};
+#[cfg(feature = "later-tiers")]
+use kafka_protocol::messages::FindCoordinatorRequest;
+#[cfg(feature = "later-tiers")]
+use protocol_tests::broker::{binary, free_port, without_kafka_variables};
+#[cfg(feature = "later-tiers")]
+use protocol_tests::cluster::Cluster;
+#[cfg(feature = "later-tiers")]
+use protocol_tests::process::RunningProgram;
+#[cfg(feature = "later-tiers")]
+use protocol_tests::wire::str_bytes;
+#[cfg(feature = "later-tiers")]
+use std::path::Path;
+#[cfg(feature = "later-tiers")]
+use std::process::Command;
 
 const LIMIT: Duration = Duration::from_secs(90);
+#[cfg(feature = "later-tiers")]
 const STARTED: &str = "Kafka Server started";
-const VOTERS: &str = "controller.quorum.voters";
 const BOTH: (BrokerKind, Roles) = (BrokerKind::Barnabas, Roles::Both);
-const BROKER: (BrokerKind, Roles) = (BrokerKind::Barnabas, Roles::Broker);
-const FILE_PROVIDER: &str = "org.apache.kafka.common.config.provider.FileConfigProvider";
 
-#[derive(Clone, Copy, Debug)]
-enum Mistake {
-    LeftOut,
-    /// The last letter of the name is missing.
-    Misspelled,
-    /// The value of the next node.
-    ValueOfNext,
-    /// The value of another kind of node or cluster. `{id}` stands for the id of the node.
-    Value(&'static str),
-}
-
-/// Mistakes in a file with a fixed list of voters with which a node exits, and the words that it logs.
-const REFUSED: &[(&str, Mistake, &str)] = &[
-    (
-        VOTERS,
-        LeftOut,
-        "voters [1, 2, 3], but controller.quorum.voters is not set",
-    ),
-    (VOTERS, Misspelled, "controller.quorum.voter resembles"),
-    (
-        VOTERS,
-        Value("{id}@127.0.0.1:1"),
-        "[1, 2, 3], but controller.quorum.voters names",
-    ),
-    (
-        VOTERS,
-        Value("{id}@127.0.0.1:1,4@127.0.0.1:2"),
-        "voters change with `metadata-quorum add-controller`",
-    ),
-    ("process.roles", Value("broker"), "process.roles"),
-    ("process.roles", Value("controller"), "process.roles"),
-    ("node.id", LeftOut, "Stored node id"),
-    ("node.id", Misspelled, "did you mean node.id?"),
-    ("node.id", ValueOfNext, "Stored node id"),
-    (
-        "cluster.id",
-        Value("AnotherClusterId00000A"),
-        "Invalid cluster.id",
-    ),
-    ("controller.listener.names", LeftOut, "listener CONTROLLER"),
-    (
-        "controller.listener.names",
-        Misspelled,
-        "did you mean controller.listener.names?",
-    ),
-    (
-        "controller.listener.names",
-        Value("OTHER"),
-        "listener CONTROLLER",
-    ),
-    ("listeners", LeftOut, "'listeners'"),
-    ("listeners", Misspelled, "did you mean listeners?"),
-    ("listeners", ValueOfNext, "Correct listeners or node.id"),
-    ("log.dirs", LeftOut, "/tmp/kafka-logs"),
-    ("log.dirs", Misspelled, "did you mean log.dirs?"),
-    ("log.dirs", ValueOfNext, "Stored node id"),
-    (
-        "default.replication.factor",
-        Misspelled,
-        "resembles default.replication.factor",
-    ),
-    (
-        "min.insync.replicas",
-        Misspelled,
-        "resembles min.insync.replicas",
-    ),
-];
-
-/// The other mistakes, with which a node runs, and the words that it logs.
-const HARMLESS: &[(&str, Mistake, &str)] = &[
-    ("process.roles", LeftOut, "process.roles is not set"),
-    ("process.roles", Misspelled, "did you mean process.roles?"),
-    ("cluster.id", LeftOut, CLUSTER_ID),
-    ("cluster.id", Misspelled, "did you mean cluster.id?"),
-    (
-        "default.replication.factor",
-        LeftOut,
-        "default.replication.factor is not set",
-    ),
-    ("default.replication.factor", Value("1"), STARTED),
-    (
-        "min.insync.replicas",
-        LeftOut,
-        "min.insync.replicas is not set",
-    ),
-    ("min.insync.replicas", Value("1"), STARTED),
-];
-
-/// Three nodes with a file with a fixed list of voters, and the topics that they must never lose.
-struct ManualCluster {
-    cluster: Cluster,
-    files: BTreeMap<i32, String>,
-    topics: Vec<(String, Uuid)>,
-}
-
-impl ManualCluster {
-    fn prepare() -> Self {
-        let options = [
-            ("cluster.id", CLUSTER_ID),
-            ("default.replication.factor", "3"),
-            ("min.insync.replicas", "2"),
-            SHORT_SESSION,
-        ];
-        let mut cluster = Cluster::prepare(&[BOTH; 3], &options);
-        let mut files = BTreeMap::new();
-        for id in cluster.ids() {
-            let node = cluster.node_mut(id);
-            node.set_env("CLUSTER_ID", "");
-            files.insert(id, fs::read_to_string(node.write_properties()).unwrap());
-        }
-        Self {
-            cluster,
-            files,
-            topics: Vec::new(),
-        }
-    }
-
-    fn start() -> Self {
-        let mut manual = Self::prepare();
-        manual.cluster.start_all();
-        manual.check_and_add_topic();
-        manual
-    }
-
-    fn file_with(&self, id: i32, option: &str, mistake: Mistake) -> String {
-        let line_of = |id: i32| {
-            let mut lines = self.files[&id].lines();
-            let line = lines.find(|line| line.starts_with(&format!("{option}=")));
-            line.expect("the file has the option")
-        };
-        let wrong = match mistake {
-            LeftOut => String::new(),
-            // Without its last letter, this name is another option with the same effect.
-            Misspelled if option == "log.dirs" => line_of(id).replacen("dirs", "dris", 1),
-            Misspelled => line_of(id).replacen(option, &option[..option.len() - 1], 1),
-            ValueOfNext => line_of(id % 3 + 1).to_owned(),
-            Value(value) => format!("{option}={}", value.replace("{id}", &id.to_string())),
-        };
-        self.files[&id].replacen(line_of(id), &wrong, 1)
-    }
-
-    /// Starts a stopped node with each mistake that it must refuse, then restores its file.
-    fn try_refused_mistakes(&mut self, id: i32) {
-        for &(option, mistake, words) in REFUSED {
-            if (id, option) == (1, "node.id") && !matches!(mistake, ValueOfNext) {
-                continue;
-            }
-            println!("node {id}: {option} {mistake:?}");
-            let file = self.file_with(id, option, mistake);
-            self.cluster.node_mut(id).set_properties(&file);
-            expect_refusal(self.cluster.node_mut(id), words);
-        }
-        self.cluster.node_mut(id).set_properties(&self.files[&id]);
-    }
-
-    fn restart_with(&mut self, id: i32, file: &str, words: &str) {
-        self.cluster.stop(id);
-        self.cluster.node_mut(id).set_properties(file);
-        self.cluster.restart(id);
-        let output = self.cluster.node(id).process().lines().join("\n");
-        assert!(output.contains(words), "{words} is not in:\n{output}");
-        for (topic, _) in &self.topics {
-            self.cluster.wait_until_in_sync(topic);
-        }
-    }
-
-    /// Checks that every node has every topic, and that one node serves its record.
-    fn check_and_add_topic(&mut self) {
-        let cluster = &self.cluster;
-        for (topic, topic_id) in &self.topics {
-            cluster.wait_until_in_sync(topic);
-            let mut leaders = Vec::new();
-            for id in cluster.ids() {
-                let mut client = Connection::open(cluster.node(id));
-                assert_eq!(client.topic_id_and_partition_count(topic), (*topic_id, 1));
-                let response = client.call(7, &list_offsets(topic, 0, -1));
-                let row = &response.topics[0].partitions[0];
-                leaders.extend((row.error_code == 0).then_some(row.offset));
-            }
-            assert_eq!(leaders, [1], "the end offsets of all leaders of {topic}");
-        }
-        let topic = format!("topic-{}", self.topics.len());
-        let topic_id = cluster.create_topic(&topic, 1, 3, &[]);
-        let leader = cluster.node(cluster.leader(&topic, 0));
-        Connection::open(leader).produce(&topic, -1, &[b"kept"]);
-        self.topics.push((topic, topic_id));
-    }
-}
-
-/// Starts a node that must exit with these words and leave its files as they are.
-#[track_caller]
-fn expect_refusal(node: &mut Broker, words: &str) {
-    let before = contents_of(&node.log_dir());
-    node.launch();
-    assert_exits_with(node.process(), words);
-    node.wait_for_exit();
-    assert!(before == contents_of(&node.log_dir()), "files have changed");
-}
-
+#[cfg(feature = "later-tiers")]
 #[track_caller]
 fn assert_exits_with(node: &RunningProgram, words: &str) {
     let is_outcome = |line: &str| {
@@ -244,13 +43,8 @@ fn assert_exits_with(node: &RunningProgram, words: &str) {
     assert!(output.contains(words), "{words} is not in:\n{output}");
 }
 
-fn contents_of(directory: &Path) -> Option<BTreeMap<PathBuf, Vec<u8>>> {
-    let with_content = |path: PathBuf| (path.clone(), fs::read(path).unwrap());
-    let files = directory.exists().then(|| files_below(directory))?;
-    Some(files.into_iter().map(with_content).collect())
-}
-
 /// Starts a node in a working directory with variables, each as `NAME=VALUE`.
+#[cfg(feature = "later-tiers")]
 fn start_without_file(directory: &Path, variables: &str) -> RunningProgram {
     let variables = variables.split_whitespace();
     let mut command = Command::new(binary());
@@ -264,32 +58,260 @@ fn start_without_file(directory: &Path, variables: &str) -> RunningProgram {
     RunningProgram::start("barnabas", &mut command)
 }
 
-/// Starts a node without a file, ends it once it has started, and returns its log.
-fn run_until_started(directory: &Path, variables: &str) -> String {
-    let node = start_without_file(directory, variables);
-    node.wait_for_line(0, |line| line.contains(STARTED), LIMIT);
-    node.lines().join("\n")
-}
-
+#[cfg(feature = "later-tiers")]
 fn find_coordinator(cluster: &Cluster) {
     let request = FindCoordinatorRequest::default().with_key(str_bytes("group"));
     cluster.try_call(1, 1, &request);
-}
-
-/// Has node 1 create `__consumer_offsets`, and returns the number of its replicas.
-fn replicas_of_offsets(cluster: &Cluster) -> usize {
-    let partitions = cluster.wait_for("the topic exists", || {
-        find_coordinator(cluster);
-        cluster.partitions_at(1, "__consumer_offsets")
-    });
-    partitions[0].replicas.len()
 }
 
 #[cfg(feature = "later-tiers")]
 mod second {
     mod harmless_options_only_warn;
 
+    use std::collections::BTreeMap;
+    use std::fs;
+    use std::path::PathBuf;
+
+    use kafka_protocol::messages::IncrementalAlterConfigsRequest;
+    use kafka_protocol::messages::incremental_alter_configs_request::{
+        AlterConfigsResource, AlterableConfig,
+    };
+    use protocol_tests::broker::CLUSTER_ID;
+    use protocol_tests::cluster::Discovery;
+    use protocol_tests::log_dirs::{files_below, utf8};
+    use protocol_tests::process::run;
+    use protocol_tests::timeouts::SHORT_SESSION;
+    use protocol_tests::wire::{Connection, list_offsets};
+    use protocol_tests::{Broker, skip_unless_barnabas};
+    use uuid::Uuid;
+
     use super::*;
+    use Mistake::{LeftOut, Misspelled, Value, ValueOfNext};
+
+    const VOTERS: &str = "controller.quorum.voters";
+    const BROKER: (BrokerKind, Roles) = (BrokerKind::Barnabas, Roles::Broker);
+    const FILE_PROVIDER: &str = "org.apache.kafka.common.config.provider.FileConfigProvider";
+
+    /// Mistakes in a file with a fixed list of voters with which a node exits, and the words that it logs.
+    const REFUSED: &[(&str, Mistake, &str)] = &[
+        (
+            VOTERS,
+            LeftOut,
+            "voters [1, 2, 3], but controller.quorum.voters is not set",
+        ),
+        (VOTERS, Misspelled, "controller.quorum.voter resembles"),
+        (
+            VOTERS,
+            Value("{id}@127.0.0.1:1"),
+            "[1, 2, 3], but controller.quorum.voters names",
+        ),
+        (
+            VOTERS,
+            Value("{id}@127.0.0.1:1,4@127.0.0.1:2"),
+            "voters change with `metadata-quorum add-controller`",
+        ),
+        ("process.roles", Value("broker"), "process.roles"),
+        ("process.roles", Value("controller"), "process.roles"),
+        ("node.id", LeftOut, "Stored node id"),
+        ("node.id", Misspelled, "did you mean node.id?"),
+        ("node.id", ValueOfNext, "Stored node id"),
+        (
+            "cluster.id",
+            Value("AnotherClusterId00000A"),
+            "Invalid cluster.id",
+        ),
+        ("controller.listener.names", LeftOut, "listener CONTROLLER"),
+        (
+            "controller.listener.names",
+            Misspelled,
+            "did you mean controller.listener.names?",
+        ),
+        (
+            "controller.listener.names",
+            Value("OTHER"),
+            "listener CONTROLLER",
+        ),
+        ("listeners", LeftOut, "'listeners'"),
+        ("listeners", Misspelled, "did you mean listeners?"),
+        ("listeners", ValueOfNext, "Correct listeners or node.id"),
+        ("log.dirs", LeftOut, "/tmp/kafka-logs"),
+        ("log.dirs", Misspelled, "did you mean log.dirs?"),
+        ("log.dirs", ValueOfNext, "Stored node id"),
+        (
+            "default.replication.factor",
+            Misspelled,
+            "resembles default.replication.factor",
+        ),
+        (
+            "min.insync.replicas",
+            Misspelled,
+            "resembles min.insync.replicas",
+        ),
+    ];
+
+    /// The other mistakes, with which a node runs, and the words that it logs.
+    const HARMLESS: &[(&str, Mistake, &str)] = &[
+        ("process.roles", LeftOut, "process.roles is not set"),
+        ("process.roles", Misspelled, "did you mean process.roles?"),
+        ("cluster.id", LeftOut, CLUSTER_ID),
+        ("cluster.id", Misspelled, "did you mean cluster.id?"),
+        (
+            "default.replication.factor",
+            LeftOut,
+            "default.replication.factor is not set",
+        ),
+        ("default.replication.factor", Value("1"), STARTED),
+        (
+            "min.insync.replicas",
+            LeftOut,
+            "min.insync.replicas is not set",
+        ),
+        ("min.insync.replicas", Value("1"), STARTED),
+    ];
+
+    #[derive(Clone, Copy, Debug)]
+    enum Mistake {
+        LeftOut,
+        /// The last letter of the name is missing.
+        Misspelled,
+        /// The value of the next node.
+        ValueOfNext,
+        /// The value of another kind of node or cluster. `{id}` stands for the id of the node.
+        Value(&'static str),
+    }
+
+    /// Three nodes with a file with a fixed list of voters, and the topics that they must never lose.
+    struct ManualCluster {
+        cluster: Cluster,
+        files: BTreeMap<i32, String>,
+        topics: Vec<(String, Uuid)>,
+    }
+
+    /// Starts a node that must exit with these words and leave its files as they are.
+    #[track_caller]
+    fn expect_refusal(node: &mut Broker, words: &str) {
+        let before = contents_of(&node.log_dir());
+        node.launch();
+        assert_exits_with(node.process(), words);
+        node.wait_for_exit();
+        assert!(before == contents_of(&node.log_dir()), "files have changed");
+    }
+
+    fn contents_of(directory: &Path) -> Option<BTreeMap<PathBuf, Vec<u8>>> {
+        let with_content = |path: PathBuf| (path.clone(), fs::read(path).unwrap());
+        let files = directory.exists().then(|| files_below(directory))?;
+        Some(files.into_iter().map(with_content).collect())
+    }
+
+    /// Starts a node without a file, ends it once it has started, and returns its log.
+    fn run_until_started(directory: &Path, variables: &str) -> String {
+        let node = start_without_file(directory, variables);
+        node.wait_for_line(0, |line| line.contains(STARTED), LIMIT);
+        node.lines().join("\n")
+    }
+
+    /// Has node 1 create `__consumer_offsets`, and returns the number of its replicas.
+    fn replicas_of_offsets(cluster: &Cluster) -> usize {
+        let partitions = cluster.wait_for("the topic exists", || {
+            find_coordinator(cluster);
+            cluster.partitions_at(1, "__consumer_offsets")
+        });
+        partitions[0].replicas.len()
+    }
+
+    impl ManualCluster {
+        fn prepare() -> Self {
+            let options = [
+                ("cluster.id", CLUSTER_ID),
+                ("default.replication.factor", "3"),
+                ("min.insync.replicas", "2"),
+                SHORT_SESSION,
+            ];
+            let mut cluster = Cluster::prepare(&[BOTH; 3], &options);
+            let mut files = BTreeMap::new();
+            for id in cluster.ids() {
+                let node = cluster.node_mut(id);
+                node.set_env("CLUSTER_ID", "");
+                files.insert(id, fs::read_to_string(node.write_properties()).unwrap());
+            }
+            Self {
+                cluster,
+                files,
+                topics: Vec::new(),
+            }
+        }
+
+        fn start() -> Self {
+            let mut manual = Self::prepare();
+            manual.cluster.start_all();
+            manual.check_and_add_topic();
+            manual
+        }
+
+        fn file_with(&self, id: i32, option: &str, mistake: Mistake) -> String {
+            let line_of = |id: i32| {
+                let mut lines = self.files[&id].lines();
+                let line = lines.find(|line| line.starts_with(&format!("{option}=")));
+                line.expect("the file has the option")
+            };
+            let wrong = match mistake {
+                LeftOut => String::new(),
+                // Without its last letter, this name is another option with the same effect.
+                Misspelled if option == "log.dirs" => line_of(id).replacen("dirs", "dris", 1),
+                Misspelled => line_of(id).replacen(option, &option[..option.len() - 1], 1),
+                ValueOfNext => line_of(id % 3 + 1).to_owned(),
+                Value(value) => format!("{option}={}", value.replace("{id}", &id.to_string())),
+            };
+            self.files[&id].replacen(line_of(id), &wrong, 1)
+        }
+
+        /// Starts a stopped node with each mistake that it must refuse, then restores its file.
+        fn try_refused_mistakes(&mut self, id: i32) {
+            for &(option, mistake, words) in REFUSED {
+                if (id, option) == (1, "node.id") && !matches!(mistake, ValueOfNext) {
+                    continue;
+                }
+                println!("node {id}: {option} {mistake:?}");
+                let file = self.file_with(id, option, mistake);
+                self.cluster.node_mut(id).set_properties(&file);
+                expect_refusal(self.cluster.node_mut(id), words);
+            }
+            self.cluster.node_mut(id).set_properties(&self.files[&id]);
+        }
+
+        fn restart_with(&mut self, id: i32, file: &str, words: &str) {
+            self.cluster.stop(id);
+            self.cluster.node_mut(id).set_properties(file);
+            self.cluster.restart(id);
+            let output = self.cluster.node(id).process().lines().join("\n");
+            assert!(output.contains(words), "{words} is not in:\n{output}");
+            for (topic, _) in &self.topics {
+                self.cluster.wait_until_in_sync(topic);
+            }
+        }
+
+        /// Checks that every node has every topic, and that one node serves its record.
+        fn check_and_add_topic(&mut self) {
+            let cluster = &self.cluster;
+            for (topic, topic_id) in &self.topics {
+                cluster.wait_until_in_sync(topic);
+                let mut leaders = Vec::new();
+                for id in cluster.ids() {
+                    let mut client = Connection::open(cluster.node(id));
+                    assert_eq!(client.topic_id_and_partition_count(topic), (*topic_id, 1));
+                    let response = client.call(7, &list_offsets(topic, 0, -1));
+                    let row = &response.topics[0].partitions[0];
+                    leaders.extend((row.error_code == 0).then_some(row.offset));
+                }
+                assert_eq!(leaders, [1], "the end offsets of all leaders of {topic}");
+            }
+            let topic = format!("topic-{}", self.topics.len());
+            let topic_id = cluster.create_topic(&topic, 1, 3, &[]);
+            let leader = cluster.node(cluster.leader(&topic, 0));
+            Connection::open(leader).produce(&topic, -1, &[b"kept"]);
+            self.topics.push((topic, topic_id));
+        }
+    }
 
     #[test]
     fn members_with_wrong_options_exit_and_return_with_the_right_ones() {

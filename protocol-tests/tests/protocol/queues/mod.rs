@@ -3,6 +3,7 @@
 mod a_missing_state_stops_no_queue;
 mod dead_letters_are_never_lost;
 mod leaders_hand_out_records;
+#[cfg(feature = "later-tiers")]
 mod libraries;
 mod reported_share_bugs_are_absent;
 mod share_coordinator_keeps_state;

@@ -18,13 +18,11 @@ use kafka_protocol::messages::{
 };
 use kafka_protocol::protocol::{Encodable, Request};
 use protocol_tests::built_in_tools::run_built_in_tool;
-use protocol_tests::cluster::Cluster;
 use protocol_tests::log_dirs::{names_in, utf8};
 use protocol_tests::metrics::MetricsEndpoint;
 use protocol_tests::recording::{Key, assert_same_as_kafka, functions_in};
 use protocol_tests::share::{SHARE, set_group_options};
 use protocol_tests::stock::mask_after;
-use protocol_tests::timeouts::SHORT_SESSION;
 use protocol_tests::timeouts::keep_default_timeouts;
 use protocol_tests::tool_comparison::prepare_node;
 use protocol_tests::topics::{delete_topic, set_option};
@@ -129,6 +127,7 @@ impl Share {
     }
 
     /// The start offset and the ranges, once the coordinator responds.
+    #[cfg(feature = "later-tiers")]
     fn state(self, client: &mut Connection) -> (i64, Vec<Range>) {
         let mut state = None;
         wait_until("the state is read", || {
@@ -472,6 +471,9 @@ fn retention_deletes_no_share_state() {
 
 #[cfg(feature = "later-tiers")]
 mod second {
+    use protocol_tests::cluster::Cluster;
+    use protocol_tests::timeouts::SHORT_SESSION;
+
     use super::*;
 
     #[test]

@@ -1,17 +1,13 @@
 //! The registry of a broker with logins, TLS and ACLs.
 
-use std::process::Command;
-
 use kafka_protocol::messages::AlterUserScramCredentialsRequest;
 use kafka_protocol::messages::alter_user_scram_credentials_request::ScramCredentialDeletion;
 use protocol_tests::acls::{self, AUTHORIZER, acl};
 use protocol_tests::broker::{Broker, free_port};
 use protocol_tests::measure::cpu_time;
-use protocol_tests::process::run;
 use protocol_tests::registry::Registry;
 use protocol_tests::skip_unless_barnabas;
 use protocol_tests::users::create_user;
-use protocol_tests::wait::LIMIT;
 use protocol_tests::wire::{Connection, str_bytes};
 use serde_json::{Value, json};
 
@@ -128,6 +124,7 @@ fn users_get_what_the_acls_of_topics_allow() {
     );
 }
 
+#[cfg(feature = "later-tiers")]
 pub(crate) fn broker_with_certificates() -> Broker {
     let mut broker = broker_with_further_listener("SSL");
     // Only the further listener has TLS, so that the tools of the test need none.
@@ -207,6 +204,11 @@ fn a_verified_password_is_cheap_until_its_credential_changes() {
 
 #[cfg(feature = "later-tiers")]
 mod second {
+    use std::process::Command;
+
+    use protocol_tests::process::run;
+    use protocol_tests::wait::LIMIT;
+
     use super::*;
 
     #[test]

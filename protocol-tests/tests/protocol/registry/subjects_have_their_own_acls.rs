@@ -6,7 +6,6 @@ use protocol_tests::acls::{self, acl};
 use protocol_tests::broker::Broker;
 use protocol_tests::registry::Registry;
 use protocol_tests::skip_unless_barnabas;
-use protocol_tests::tools::run_tool;
 use protocol_tests::topics::create_topic;
 use protocol_tests::wire::{Connection, str_bytes};
 
@@ -176,6 +175,8 @@ fn a_file_of_resources_grants_a_prefix() {
 
 #[cfg(feature = "later-tiers")]
 mod second {
+    use protocol_tests::tools::run_tool;
+
     use super::*;
 
     #[test]

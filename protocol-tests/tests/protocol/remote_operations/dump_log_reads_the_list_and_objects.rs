@@ -2,9 +2,8 @@
 
 use std::path::PathBuf;
 
-use protocol_tests::built_in_tools::{assert_same_output_for, run_built_in_tool};
+use protocol_tests::built_in_tools::run_built_in_tool;
 use protocol_tests::log_dirs::{files_below, utf8, with_suffix};
-use protocol_tests::stock::{StockTools, step};
 use protocol_tests::topics::{delete_records, delete_topic};
 use protocol_tests::wire::Connection;
 use protocol_tests::{Broker, skip_unless_barnabas};
@@ -82,6 +81,9 @@ fn an_object_is_printed_like_its_segment() {
 
 #[cfg(feature = "later-tiers")]
 mod second {
+    use protocol_tests::built_in_tools::assert_same_output_for;
+    use protocol_tests::stock::{StockTools, step};
+
     use super::*;
 
     #[test]

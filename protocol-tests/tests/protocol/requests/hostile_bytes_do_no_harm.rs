@@ -1,6 +1,5 @@
 //! Invalid bytes close the connection and are logged with a reason, and the broker keeps running.
 
-use std::net::SocketAddr;
 use std::time::Duration;
 
 use kafka_protocol::messages::offset_commit_request::{
@@ -12,65 +11,11 @@ use kafka_protocol::messages::{
     FindCoordinatorRequest, OffsetCommitRequest, OffsetFetchRequest, SyncGroupRequest,
 };
 use kafka_protocol::protocol::{Request, StrBytes};
-use protocol_tests::measure::peak_resident_bytes;
+use protocol_tests::Broker;
+use protocol_tests::wire::{Connection, frame_of_client, group_id, metadata, topic_name};
+
+#[cfg(feature = "later-tiers")]
 use protocol_tests::tools::{kcat, kcat_with_input};
-use protocol_tests::wire::{
-    Connection, create_topics, fetch, frame, frame_of_client, group_id, list_offsets, metadata,
-    produce, raw_frame, topic_name, with_length_prefix,
-};
-use protocol_tests::{Broker, BrokerKind, skip_unless_barnabas};
-
-const LIMIT: Duration = Duration::from_secs(60);
-
-/// The broker has logged one line about this client, with the listener and a reason.
-#[track_caller]
-fn assert_logged_once(broker: &Broker, from: usize, peer: SocketAddr, what: &str) {
-    if broker.kind() == BrokerKind::ApacheKafka {
-        return;
-    }
-    let peer = peer.to_string();
-    let process = broker.process();
-    let line = process.wait_for_line(from, |line| line.contains(&peer), LIMIT);
-    assert!(
-        line.contains("PLAINTEXT"),
-        "after {what}, no listener: {line}"
-    );
-    let rest = line.replace(&peer, "").replace("PLAINTEXT", "");
-    let is_word = |word: &&str| word.len() > 2 && word.chars().all(char::is_alphabetic);
-    let words = rest.split_whitespace().filter(is_word);
-    assert!(words.count() >= 4, "after {what}, no cause: {line}");
-    // A second line about the client would come before the log line of another connection.
-    let mut next = Connection::open(broker);
-    let next_peer = next.local_address().to_string();
-    next.send(&(-1_i32).to_be_bytes()).unwrap();
-    next.expect_closed("a negative length");
-    process.wait_for_line(from, |line| line.contains(&next_peer), LIMIT);
-    let mut about = process.lines().split_off(from);
-    about.retain(|line| line.contains(&peer));
-    assert_eq!(about.len(), 1, "after {what}: {about:#?}");
-}
-
-fn send_truncated_requests<R: Request>(broker: &Broker, version: i16, request: &R) {
-    let whole = frame(version, 1, request);
-    let what = format!("a request of API {} v{version}", R::KEY);
-    for length in 0..whole.len() - 4 {
-        let mut connection = Connection::open(broker);
-        let request = with_length_prefix(&whole[4..4 + length]);
-        connection.send(&request).unwrap();
-        connection.expect_closed(&format!("{length} bytes of {what}"));
-    }
-    assert!(broker.is_alive(), "{what}\n{}", broker.last_output());
-
-    // Send the same bytes in a frame that stays incomplete.
-    for length in [1, 3, 4, 5, whole.len() / 2, whole.len() - 1] {
-        let mut connection = Connection::open(broker);
-        connection.send(&whole[..length]).unwrap();
-        connection.finish_sending();
-        connection.expect_closed(&format!(
-            "{length} bytes of an incomplete frame with {what}"
-        ));
-    }
-}
 
 /// Replaces each `~` by a byte that is valid in Latin-1 but not in UTF-8.
 fn insert_invalid_utf8(mut frame: Vec<u8>) -> Vec<u8> {
@@ -164,6 +109,7 @@ fn large_requests_of_any_api_are_accepted() {
 }
 
 /// Checks that the broker still serves a normal client.
+#[cfg(feature = "later-tiers")]
 fn check_normal_client_is_served(broker: &Broker) {
     kcat_with_input(broker, &["-P", "-t", "normal"], b"still here");
     let got = kcat(
@@ -178,7 +124,66 @@ fn check_normal_client_is_served(broker: &Broker) {
 
 #[cfg(feature = "later-tiers")]
 mod second {
+    use std::net::SocketAddr;
+
+    use protocol_tests::BrokerKind;
+    use protocol_tests::wire::{
+        create_topics, fetch, frame, list_offsets, produce, raw_frame, with_length_prefix,
+    };
+
     use super::*;
+
+    const LIMIT: Duration = Duration::from_secs(60);
+
+    /// The broker has logged one line about this client, with the listener and a reason.
+    #[track_caller]
+    fn assert_logged_once(broker: &Broker, from: usize, peer: SocketAddr, what: &str) {
+        if broker.kind() == BrokerKind::ApacheKafka {
+            return;
+        }
+        let peer = peer.to_string();
+        let process = broker.process();
+        let line = process.wait_for_line(from, |line| line.contains(&peer), LIMIT);
+        assert!(
+            line.contains("PLAINTEXT"),
+            "after {what}, no listener: {line}"
+        );
+        let rest = line.replace(&peer, "").replace("PLAINTEXT", "");
+        let is_word = |word: &&str| word.len() > 2 && word.chars().all(char::is_alphabetic);
+        let words = rest.split_whitespace().filter(is_word);
+        assert!(words.count() >= 4, "after {what}, no cause: {line}");
+        // A second line about the client would come before the log line of another connection.
+        let mut next = Connection::open(broker);
+        let next_peer = next.local_address().to_string();
+        next.send(&(-1_i32).to_be_bytes()).unwrap();
+        next.expect_closed("a negative length");
+        process.wait_for_line(from, |line| line.contains(&next_peer), LIMIT);
+        let mut about = process.lines().split_off(from);
+        about.retain(|line| line.contains(&peer));
+        assert_eq!(about.len(), 1, "after {what}: {about:#?}");
+    }
+
+    fn send_truncated_requests<R: Request>(broker: &Broker, version: i16, request: &R) {
+        let whole = frame(version, 1, request);
+        let what = format!("a request of API {} v{version}", R::KEY);
+        for length in 0..whole.len() - 4 {
+            let mut connection = Connection::open(broker);
+            let request = with_length_prefix(&whole[4..4 + length]);
+            connection.send(&request).unwrap();
+            connection.expect_closed(&format!("{length} bytes of {what}"));
+        }
+        assert!(broker.is_alive(), "{what}\n{}", broker.last_output());
+
+        // Send the same bytes in a frame that stays incomplete.
+        for length in [1, 3, 4, 5, whole.len() / 2, whole.len() - 1] {
+            let mut connection = Connection::open(broker);
+            connection.send(&whole[..length]).unwrap();
+            connection.finish_sending();
+            connection.expect_closed(&format!(
+                "{length} bytes of an incomplete frame with {what}"
+            ));
+        }
+    }
 
     #[test]
     fn invalid_requests_close_the_connection_and_are_logged_once() {
@@ -297,6 +302,10 @@ mod second {
 
 #[cfg(feature = "later-tiers")]
 mod release {
+    use protocol_tests::measure::peak_resident_bytes;
+    use protocol_tests::skip_unless_barnabas;
+    use protocol_tests::wire::raw_frame;
+
     use super::*;
 
     /// Two bytes of this request need 72 bytes when decoded.

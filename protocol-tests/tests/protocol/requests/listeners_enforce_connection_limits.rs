@@ -1,12 +1,9 @@
 //! Connection limits of a broker with several listeners.
 
-use std::io::{Read, Write};
-use std::net::TcpStream;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use kafka_protocol::messages::{ApiVersionsRequest, MetadataRequest};
 use protocol_tests::broker::free_port;
-use protocol_tests::wait::pause;
 use protocol_tests::wire::{Connection, fetch, frame, metadata, produce};
 use protocol_tests::{Broker, BrokerKind};
 
@@ -206,6 +203,12 @@ fn sockets_are_not_read_while_requests_use_all_memory() {
 
 #[cfg(feature = "later-tiers")]
 mod second {
+    use std::io::{Read, Write};
+    use std::net::TcpStream;
+    use std::time::Instant;
+
+    use protocol_tests::wait::pause;
+
     use super::*;
 
     #[test]
@@ -252,6 +255,8 @@ mod second {
 
 #[cfg(feature = "later-tiers")]
 mod release {
+    use std::time::Instant;
+
     use super::*;
 
     #[test]

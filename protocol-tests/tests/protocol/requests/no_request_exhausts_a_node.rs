@@ -1,7 +1,6 @@
 //! Requests that would take far more memory or time than their bytes, and what they leave behind.
 
-use std::time::{Duration, Instant};
-use std::{io, thread};
+use std::time::Instant;
 
 use kafka_protocol::messages::describe_configs_request::DescribeConfigsResource;
 use kafka_protocol::messages::describe_producers_request::TopicRequest;
@@ -10,34 +9,32 @@ use kafka_protocol::messages::offset_fetch_request::{
     OffsetFetchRequestGroup, OffsetFetchRequestTopic,
 };
 use kafka_protocol::messages::{
-    DescribeConfigsRequest, DescribeProducersRequest, ElectLeadersRequest, ListTransactionsRequest,
-    MetadataRequest, OffsetFetchRequest, ShareGroupHeartbeatRequest,
+    DescribeConfigsRequest, DescribeProducersRequest, ElectLeadersRequest, OffsetFetchRequest,
+    ShareGroupHeartbeatRequest,
 };
 use kafka_protocol::protocol::Request;
-use nix::sys::signal::Signal;
-use protocol_tests::acls::{self, acl};
-use protocol_tests::cluster::{Cluster, Roles, create_request_on};
-use protocol_tests::measure::cpu_time;
-use protocol_tests::memory_limit::MemoryLimit;
+use protocol_tests::cluster::Cluster;
 use protocol_tests::metrics::commit;
-use protocol_tests::quotas::set_quota;
-use protocol_tests::swollen::{self, NAME, Shape};
-use protocol_tests::tools::start_stock_tool;
 use protocol_tests::topics::create_topic;
-use protocol_tests::transactions::{TRANSACTION, find_coordinator, init_request};
-use protocol_tests::wait::{LIMIT, pause};
 use protocol_tests::wire::{
-    Connection, api_versions, commit_request, create_topics, fetch, frame, group_id, produce,
-    str_bytes, topic_name,
+    Connection, api_versions, commit_request, create_topics, fetch, frame, group_id, str_bytes,
+    topic_name,
 };
-use protocol_tests::{Broker, BrokerKind, skip_unless_barnabas};
+use protocol_tests::{Broker, skip_unless_barnabas};
 
+#[cfg(feature = "later-tiers")]
+use protocol_tests::swollen::NAME;
+
+#[cfg(feature = "later-tiers")]
 const MIB: usize = 1 << 20;
 const INVALID_REQUEST: i16 = 42;
 const SMALL_NODE: (&str, &str) = ("node.memory.bytes", "268435456");
+#[cfg(feature = "later-tiers")]
 const WITH_FEW_ADDRESSES: &str = "ulimit -v 6000000 && exec \"$@\"";
+#[cfg(feature = "later-tiers")]
 const NO_NEW_TOPICS: (&str, &str) = ("auto.create.topics.enable", "false");
 
+#[cfg(feature = "later-tiers")]
 fn api_keys(port: u16) -> Vec<i16> {
     let listed = Connection::open_to_port(port)
         .call(3, &api_versions())
@@ -46,6 +43,7 @@ fn api_keys(port: u16) -> Vec<i16> {
 }
 
 /// Each API with a port that serves it.
+#[cfg(feature = "later-tiers")]
 fn all_apis(node: &Broker) -> Vec<(i16, u16)> {
     let of = |port| api_keys(port).into_iter().map(move |key| (key, port));
     let mut all: Vec<_> = of(node.port()).chain(of(node.controller_port())).collect();
@@ -64,10 +62,12 @@ fn send(port: u16, frame: &[u8]) -> bool {
     sent.is_ok() && matches!(client.receive(), Ok(Some(_)))
 }
 
+#[cfg(feature = "later-tiers")]
 fn limit_address_space(node: &mut Broker) {
     node.run_under(&["sh", "-c", WITH_FEW_ADDRESSES, "sh"]);
 }
 
+#[cfg(feature = "later-tiers")]
 fn start_with_group(limit: usize) -> Broker {
     let mut node = Broker::prepare(&[
         NO_NEW_TOPICS,
@@ -79,105 +79,12 @@ fn start_with_group(limit: usize) -> Broker {
     node
 }
 
+#[cfg(feature = "later-tiers")]
 fn restart_with_group(node: &mut Broker) {
     node.restart();
     let mut client = Connection::open(node);
     client.create_topic(NAME, 1);
     commit(&mut client, NAME, NAME, 0);
-}
-
-/// What one request has cost a node.
-#[derive(Debug)]
-struct Cost {
-    memory_mib: usize,
-    cpu: Duration,
-    stored_bytes: u64,
-    lines: usize,
-}
-
-fn bytes_of_logs(node: &Broker) -> u64 {
-    let partitions = std::fs::read_dir(node.log_dir()).unwrap().flatten();
-    let files = partitions
-        .flat_map(|it| std::fs::read_dir(it.path()))
-        .flatten()
-        .flatten();
-    let logs = files.filter(|it| it.path().extension() == Some("log".as_ref()));
-    logs.flat_map(|it| it.metadata()).map(|it| it.len()).sum()
-}
-
-/// Leaves a node whose peak of memory is low again.
-fn cost_of(node: &mut Broker, port: u16, frame: &[u8]) -> Cost {
-    let so_far = || Cost {
-        memory_mib: node.peak_mib(),
-        cpu: cpu_time(node.process().pid()).unwrap(),
-        stored_bytes: bytes_of_logs(node),
-        lines: node.process().line_count(),
-    };
-    let before = so_far();
-    send(port, frame);
-    let after = so_far();
-    let cost = Cost {
-        memory_mib: after.memory_mib.saturating_sub(before.memory_mib),
-        cpu: after.cpu.saturating_sub(before.cpu),
-        stored_bytes: after.stored_bytes.saturating_sub(before.stored_bytes),
-        lines: after.lines - before.lines,
-    };
-    if cost.memory_mib > 2 || cost.stored_bytes > 0 {
-        renew(node);
-    }
-    cost
-}
-
-fn renew(node: &mut Broker) {
-    node.kill();
-    std::fs::remove_dir_all(node.log_dir()).unwrap();
-    restart_with_group(node);
-}
-
-fn small_control_groups() -> [io::Result<MemoryLimit>; 3] {
-    ["1", "2", "3"].map(|name| MemoryLimit::new(name, 256 << 20))
-}
-
-fn start_within(control_groups: &[io::Result<MemoryLimit>], cluster: &mut Cluster) {
-    for (id, group) in (1..).zip(control_groups) {
-        let node = cluster.node_mut(id);
-        match group {
-            Ok(group) => {
-                let script = format!(
-                    "echo $$ >{} && {WITH_FEW_ADDRESSES}",
-                    group.processes_file().display()
-                );
-                node.run_under(&["sh", "-c", &script, "sh"]);
-            }
-            Err(why) => {
-                println!("node {id} has no control group: {why}");
-                node.set_option(SMALL_NODE.0, SMALL_NODE.1);
-                limit_address_space(node);
-            }
-        }
-    }
-    cluster.start_all();
-}
-
-/// Sends each API of a port over 50 connections, while `ordinary` writes and reads the topic `orders`.
-fn swell_beside(ordinary: &mut Connection, cluster: &Cluster, port: u16) {
-    for key in api_keys(port) {
-        let [largest, many] = [64, 8].map(|limit| swollen::requests(key, limit * MIB));
-        thread::scope(|scope| {
-            let heavy = largest.iter().chain(many.iter().cycle().take(50));
-            let heavy: Vec<_> = heavy
-                .map(|it| scope.spawn(|| send(port, &it.frame)))
-                .collect();
-            while !heavy.iter().all(|it| it.is_finished()) {
-                let offset = ordinary.produce("orders", -1, &[b"one"]);
-                assert_eq!(ordinary.fetch("orders", offset).len(), 1);
-                assert!(ordinary.is_silent(Duration::from_millis(20)));
-            }
-        });
-        let peaks = [1, 2, 3].map(|id| cluster.node(id).peak_mib());
-        println!("API {key}: {peaks:?} MiB");
-        assert!(peaks.iter().all(|it| *it < 240), "API {key}: {peaks:?} MiB");
-    }
 }
 
 #[track_caller]
@@ -336,22 +243,6 @@ fn a_long_id_is_not_stored_for_many_share_partitions() {
     assert_eq!(client.call(1, &request).error_code, INVALID_REQUEST);
 }
 
-/// The node finds all requests at once, and each needs a response of 13 MB.
-fn ask_for_long_offsets_together() -> (Broker, [Connection; 100]) {
-    let (node, _) = start_with_long_offsets(400);
-    let all = OffsetFetchRequest::default()
-        .with_group_id(group_id("g"))
-        .with_topics(None);
-    let mut clients = [(); 100].map(|()| Connection::open(&node));
-    clients.iter_mut().for_each(Connection::check_api_versions);
-    node.process().signal(Signal::SIGSTOP);
-    clients
-        .iter_mut()
-        .for_each(|it| it.send(&frame(7, 1, &all)).unwrap());
-    node.process().signal(Signal::SIGCONT);
-    (node, clients)
-}
-
 #[test]
 fn claimed_partitions_get_no_fetch_session() {
     skip_unless_barnabas!();
@@ -439,22 +330,51 @@ fn a_flood_of_any_other_line_has_a_summary_too() {
     );
 }
 
-/// Stores one transactional id, and returns a request whose pattern takes long to match it.
-fn costly_listing(node: &Broker) -> (Connection, ListTransactionsRequest) {
-    let mut client = Connection::open(node);
-    let id = "a".repeat(30_000);
-    find_coordinator(&mut client, TRANSACTION, &id);
-    node.wait_until("the id exists", || {
-        client.call(4, &init_request(&id, 60_000)).error_code == 0
-    });
-    let pattern = Some(str_bytes("(.*a){60}b"));
-    let request = ListTransactionsRequest::default().with_transactional_id_pattern(pattern);
-    (client, request)
-}
-
 #[cfg(feature = "later-tiers")]
 mod second {
+    use std::thread;
+    use std::time::Duration;
+
+    use kafka_protocol::messages::ListTransactionsRequest;
+    use nix::sys::signal::Signal;
+    use protocol_tests::acls::{self, acl};
+    use protocol_tests::measure::cpu_time;
+    use protocol_tests::quotas::set_quota;
+    use protocol_tests::swollen::{self, Shape};
+    use protocol_tests::transactions::{TRANSACTION, find_coordinator, init_request};
+    use protocol_tests::wait::pause;
+    use protocol_tests::wire::produce;
+
     use super::*;
+
+    /// The node finds all requests at once, and each needs a response of 13 MB.
+    fn ask_for_long_offsets_together() -> (Broker, [Connection; 100]) {
+        let (node, _) = start_with_long_offsets(400);
+        let all = OffsetFetchRequest::default()
+            .with_group_id(group_id("g"))
+            .with_topics(None);
+        let mut clients = [(); 100].map(|()| Connection::open(&node));
+        clients.iter_mut().for_each(Connection::check_api_versions);
+        node.process().signal(Signal::SIGSTOP);
+        clients
+            .iter_mut()
+            .for_each(|it| it.send(&frame(7, 1, &all)).unwrap());
+        node.process().signal(Signal::SIGCONT);
+        (node, clients)
+    }
+
+    /// Stores one transactional id, and returns a request whose pattern takes long to match it.
+    fn costly_listing(node: &Broker) -> (Connection, ListTransactionsRequest) {
+        let mut client = Connection::open(node);
+        let id = "a".repeat(30_000);
+        find_coordinator(&mut client, TRANSACTION, &id);
+        node.wait_until("the id exists", || {
+            client.call(4, &init_request(&id, 60_000)).error_code == 0
+        });
+        let pattern = Some(str_bytes("(.*a){60}b"));
+        let request = ListTransactionsRequest::default().with_transactional_id_pattern(pattern);
+        (client, request)
+    }
 
     #[test]
     fn every_api_bears_swollen_requests_with_a_limited_address_space() {
@@ -580,7 +500,63 @@ mod second {
 
 #[cfg(feature = "later-tiers")]
 mod release {
+    use std::time::Duration;
+
+    use kafka_protocol::messages::MetadataRequest;
+    use protocol_tests::BrokerKind;
+    use protocol_tests::cluster::{Roles, create_request_on};
+    use protocol_tests::measure::cpu_time;
+    use protocol_tests::swollen::{self, Shape};
+
     use super::*;
+
+    /// What one request has cost a node.
+    #[derive(Debug)]
+    struct Cost {
+        memory_mib: usize,
+        cpu: Duration,
+        stored_bytes: u64,
+        lines: usize,
+    }
+
+    fn bytes_of_logs(node: &Broker) -> u64 {
+        let partitions = std::fs::read_dir(node.log_dir()).unwrap().flatten();
+        let files = partitions
+            .flat_map(|it| std::fs::read_dir(it.path()))
+            .flatten()
+            .flatten();
+        let logs = files.filter(|it| it.path().extension() == Some("log".as_ref()));
+        logs.flat_map(|it| it.metadata()).map(|it| it.len()).sum()
+    }
+
+    /// Leaves a node whose peak of memory is low again.
+    fn cost_of(node: &mut Broker, port: u16, frame: &[u8]) -> Cost {
+        let so_far = || Cost {
+            memory_mib: node.peak_mib(),
+            cpu: cpu_time(node.process().pid()).unwrap(),
+            stored_bytes: bytes_of_logs(node),
+            lines: node.process().line_count(),
+        };
+        let before = so_far();
+        send(port, frame);
+        let after = so_far();
+        let cost = Cost {
+            memory_mib: after.memory_mib.saturating_sub(before.memory_mib),
+            cpu: after.cpu.saturating_sub(before.cpu),
+            stored_bytes: after.stored_bytes.saturating_sub(before.stored_bytes),
+            lines: after.lines - before.lines,
+        };
+        if cost.memory_mib > 2 || cost.stored_bytes > 0 {
+            renew(node);
+        }
+        cost
+    }
+
+    fn renew(node: &mut Broker) {
+        node.kill();
+        std::fs::remove_dir_all(node.log_dir()).unwrap();
+        restart_with_group(node);
+    }
 
     /// Too much memory asks for a larger number in `src/common/protocol/layout/requests.txt`.
     #[test]
@@ -659,7 +635,64 @@ mod release {
 
 #[cfg(feature = "later-tiers")]
 mod release_alone {
+    use std::time::Duration;
+    use std::{io, thread};
+
+    use protocol_tests::BrokerKind;
+    use protocol_tests::acls::{self, acl};
+    use protocol_tests::cluster::Roles;
+    use protocol_tests::memory_limit::MemoryLimit;
+    use protocol_tests::swollen;
+    use protocol_tests::tools::start_stock_tool;
+    use protocol_tests::wait::LIMIT;
+
     use super::*;
+
+    fn small_control_groups() -> [io::Result<MemoryLimit>; 3] {
+        ["1", "2", "3"].map(|name| MemoryLimit::new(name, 256 << 20))
+    }
+
+    fn start_within(control_groups: &[io::Result<MemoryLimit>], cluster: &mut Cluster) {
+        for (id, group) in (1..).zip(control_groups) {
+            let node = cluster.node_mut(id);
+            match group {
+                Ok(group) => {
+                    let script = format!(
+                        "echo $$ >{} && {WITH_FEW_ADDRESSES}",
+                        group.processes_file().display()
+                    );
+                    node.run_under(&["sh", "-c", &script, "sh"]);
+                }
+                Err(why) => {
+                    println!("node {id} has no control group: {why}");
+                    node.set_option(SMALL_NODE.0, SMALL_NODE.1);
+                    limit_address_space(node);
+                }
+            }
+        }
+        cluster.start_all();
+    }
+
+    /// Sends each API of a port over 50 connections, while `ordinary` writes and reads the topic `orders`.
+    fn swell_beside(ordinary: &mut Connection, cluster: &Cluster, port: u16) {
+        for key in api_keys(port) {
+            let [largest, many] = [64, 8].map(|limit| swollen::requests(key, limit * MIB));
+            thread::scope(|scope| {
+                let heavy = largest.iter().chain(many.iter().cycle().take(50));
+                let heavy: Vec<_> = heavy
+                    .map(|it| scope.spawn(|| send(port, &it.frame)))
+                    .collect();
+                while !heavy.iter().all(|it| it.is_finished()) {
+                    let offset = ordinary.produce("orders", -1, &[b"one"]);
+                    assert_eq!(ordinary.fetch("orders", offset).len(), 1);
+                    assert!(ordinary.is_silent(Duration::from_millis(20)));
+                }
+            });
+            let peaks = [1, 2, 3].map(|id| cluster.node(id).peak_mib());
+            println!("API {key}: {peaks:?} MiB");
+            assert!(peaks.iter().all(|it| *it < 240), "API {key}: {peaks:?} MiB");
+        }
+    }
 
     #[test]
     fn a_small_controller_keeps_leading_beside_fifty_heavy_clients() {

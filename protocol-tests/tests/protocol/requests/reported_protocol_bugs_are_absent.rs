@@ -1,7 +1,7 @@
 //! Bugs that users of other brokers reported about the protocol.
 //! The expected behaviour is that of Apache Kafka 4.1.2.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use bytes::Bytes;
 use kafka_protocol::messages::create_topics_request::CreatableTopicConfig;
@@ -9,7 +9,6 @@ use kafka_protocol::messages::delete_topics_request::DeleteTopicState;
 use kafka_protocol::messages::describe_configs_request::DescribeConfigsResource;
 use kafka_protocol::messages::describe_topic_partitions_request::{Cursor, TopicRequest};
 use kafka_protocol::messages::fetch_request::FetchPartition;
-use kafka_protocol::messages::fetch_response::PartitionData;
 use kafka_protocol::messages::metadata_request::MetadataRequestTopic;
 use kafka_protocol::messages::produce_request::PartitionProduceData;
 use kafka_protocol::messages::{
@@ -19,7 +18,6 @@ use kafka_protocol::messages::{
 };
 use kafka_protocol::protocol::{Decodable, StrBytes};
 use kafka_protocol::records::RecordBatchDecoder;
-use protocol_tests::tools::run_python_script;
 use protocol_tests::topics::{delete_records, delete_topic};
 use protocol_tests::wire::{
     Connection, FOR_EVER_MS, batch, create_topics, fetch, frame, list_offsets, metadata, produce,
@@ -667,6 +665,11 @@ fn config_descriptions_match_kafka() {
 
 #[cfg(feature = "later-tiers")]
 mod second {
+    use std::time::Instant;
+
+    use kafka_protocol::messages::fetch_response::PartitionData;
+    use protocol_tests::tools::run_python_script;
+
     use super::*;
 
     #[test]

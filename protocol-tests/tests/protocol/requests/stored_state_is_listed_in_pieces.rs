@@ -1,19 +1,14 @@
 //! Long lists of topics, options and offsets are whole, and take little memory.
 
-use std::thread;
-
 use kafka_protocol::messages::metadata_request::MetadataRequestTopic;
 use kafka_protocol::messages::offset_fetch_request::OffsetFetchRequestGroup;
 use kafka_protocol::messages::{DescribeConfigsRequest, MetadataRequest, OffsetFetchRequest};
-use protocol_tests::console::{Console, rows};
 use protocol_tests::metrics::{MetricsEndpoint, commit};
+use protocol_tests::skip_unless_barnabas;
 use protocol_tests::topics::describe_request;
-use protocol_tests::wire::{
-    Connection, commit_partitions, create_topics, frame, group_id, str_bytes, topic_name,
-};
-use protocol_tests::{Broker, skip_unless_barnabas};
-use serde_json::json;
+use protocol_tests::wire::{Connection, create_topics, group_id, topic_name};
 
+#[cfg(feature = "later-tiers")]
 const SMALL_NODE: (&str, &str) = ("node.memory.bytes", "134217728");
 const TOPIC: i8 = 2;
 
@@ -100,6 +95,11 @@ fn a_long_list_equals_its_short_parts_in_every_version() {
 
 #[cfg(feature = "later-tiers")]
 mod second {
+    use protocol_tests::Broker;
+    use protocol_tests::console::{Console, rows};
+    use protocol_tests::wire::commit_partitions;
+    use serde_json::json;
+
     use super::*;
 
     #[test]
@@ -143,6 +143,11 @@ mod second {
 
 #[cfg(feature = "later-tiers")]
 mod release {
+    use std::thread;
+
+    use protocol_tests::Broker;
+    use protocol_tests::wire::{commit_partitions, frame, str_bytes};
+
     use super::*;
 
     #[test]

@@ -6,8 +6,8 @@ use protocol_tests::console::{Console, rows};
 use protocol_tests::metrics::{MetricsEndpoint, commit};
 use protocol_tests::registry::Registry;
 use protocol_tests::users::create_user;
-use protocol_tests::wire::{Connection, api_versions, frame};
-use protocol_tests::{Broker, http, skip_unless_barnabas};
+use protocol_tests::wire::Connection;
+use protocol_tests::{Broker, skip_unless_barnabas};
 
 use crate::registry::logins_and_acls_apply::broker_with_further_listener;
 
@@ -115,6 +115,9 @@ fn the_audit_line_of_a_reset_in_the_console_names_the_group() {
 
 #[cfg(feature = "later-tiers")]
 mod second {
+    use protocol_tests::http;
+    use protocol_tests::wire::{api_versions, frame};
+
     use super::*;
 
     #[test]

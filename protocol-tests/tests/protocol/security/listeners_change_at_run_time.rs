@@ -5,12 +5,11 @@ use std::net::{TcpListener, TcpStream};
 use kafka_protocol::messages::{SaslAuthenticateRequest, SaslHandshakeRequest};
 use protocol_tests::BrokerKind::Barnabas;
 use protocol_tests::broker::free_port;
-use protocol_tests::built_in_tools::run_built_in_tool;
 use protocol_tests::cluster::{Cluster, Roles};
 use protocol_tests::log_dirs::utf8;
 use protocol_tests::topics::{BROKER, SET, alter_option, alter_options};
 use protocol_tests::wire::{Connection, metadata, str_bytes};
-use protocol_tests::{Broker, certificates, skip_unless_barnabas};
+use protocol_tests::{Broker, skip_unless_barnabas};
 
 const INVALID_REQUEST: i16 = 42;
 const MAP: &str = "listener.security.protocol.map";
@@ -40,18 +39,6 @@ fn with(broker: &Broker, name: &str, port: u16) -> String {
 
 fn is_open(port: u16) -> bool {
     TcpStream::connect(("127.0.0.1", port)).is_ok()
-}
-
-fn connects(port: u16, properties: &str) -> bool {
-    let address = format!("127.0.0.1:{port}");
-    let arguments = [
-        "cluster-id",
-        "--bootstrap-server",
-        &address,
-        "--config",
-        properties,
-    ];
-    run_built_in_tool("cluster", &arguments, b"").status == "0"
 }
 
 fn log_in(port: u16) -> Connection {
@@ -235,7 +222,22 @@ fn a_newer_file_neither_opens_a_removed_listener_nor_voids_other_options() {
 
 #[cfg(feature = "later-tiers")]
 mod second {
+    use protocol_tests::built_in_tools::run_built_in_tool;
+    use protocol_tests::certificates;
+
     use super::*;
+
+    fn connects(port: u16, properties: &str) -> bool {
+        let address = format!("127.0.0.1:{port}");
+        let arguments = [
+            "cluster-id",
+            "--bootstrap-server",
+            &address,
+            "--config",
+            properties,
+        ];
+        run_built_in_tool("cluster", &arguments, b"").status == "0"
+    }
 
     #[test]
     fn an_added_listener_has_tls_and_follows_its_options() {

@@ -10,12 +10,11 @@ use kafka_protocol::messages::{
 };
 use protocol_tests::broker::binary;
 use protocol_tests::built_in_tools::run_built_in_tool;
-use protocol_tests::log_dirs::{prepare_with_kafka_data, utf8};
+use protocol_tests::log_dirs::utf8;
 use protocol_tests::probes::{ProbeOutcome, ProbeSet};
 use protocol_tests::process::run;
-use protocol_tests::tools::kcat;
 use protocol_tests::wait::LIMIT;
-use protocol_tests::wire::{Connection, frame, metadata, str_bytes, with_length_prefix};
+use protocol_tests::wire::{Connection, metadata, str_bytes, with_length_prefix};
 use protocol_tests::{Broker, skip_unless_barnabas};
 
 const PLAIN: &str = "org.apache.kafka.common.security.plain.PlainLoginModule required";
@@ -400,6 +399,10 @@ fn a_node_with_logins_does_not_start_without_its_authorizer() {
 
 #[cfg(feature = "later-tiers")]
 mod second {
+    use protocol_tests::log_dirs::prepare_with_kafka_data;
+    use protocol_tests::tools::kcat;
+    use protocol_tests::wire::frame;
+
     use super::*;
 
     #[test]

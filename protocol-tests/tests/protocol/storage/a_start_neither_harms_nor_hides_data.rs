@@ -4,7 +4,7 @@ use std::fs;
 use std::process::Command;
 
 use protocol_tests::broker::{CLUSTER_ID, binary};
-use protocol_tests::cluster::{Cluster, QUICK_FAILOVER};
+use protocol_tests::cluster::Cluster;
 use protocol_tests::log_dirs::{files_below, paths_in, utf8, with_suffix};
 use protocol_tests::topics::create_topic;
 use protocol_tests::wire::Connection;
@@ -218,6 +218,8 @@ fn the_plan_of_a_restore_names_a_topic_that_is_newer_than_the_backup() {
 
 #[cfg(feature = "later-tiers")]
 mod second {
+    use protocol_tests::cluster::QUICK_FAILOVER;
+
     use super::*;
 
     #[test]

@@ -5,12 +5,12 @@ use std::fs;
 use std::path::Path;
 
 use kafka_protocol::records::Record;
+use protocol_tests::Broker;
 use protocol_tests::log_dirs::{
     move_replica, names_in, other_dir, paths_in, start_with_two_log_dirs, utf8,
 };
 use protocol_tests::topics::{create_topic, delete_records, delete_topic, set_option};
 use protocol_tests::wire::{self, Connection, now_ms};
-use protocol_tests::{Broker, skip_unless_barnabas};
 
 const SEGMENTS: u8 = 6;
 
@@ -136,6 +136,8 @@ fn deleted_files_are_closed_however_they_are_deleted() {
 
 #[cfg(feature = "later-tiers")]
 mod second {
+    use protocol_tests::skip_unless_barnabas;
+
     use super::*;
 
     #[test]

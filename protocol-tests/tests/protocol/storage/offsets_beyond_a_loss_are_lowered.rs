@@ -2,17 +2,12 @@
 
 use std::fs;
 use std::path::PathBuf;
-use std::time::Duration;
 
 use kafka_protocol::messages::OffsetCommitRequest;
-use nix::sys::signal::Signal;
-use protocol_tests::cluster::Cluster;
 use protocol_tests::power::lose_tail;
-use protocol_tests::process::RunningProgram;
 use protocol_tests::share::{ACCEPT, EARLIEST, Member, QUICK_GROUPS, Session, set_group_options};
-use protocol_tests::tools::{kcat, start_node_script, start_python_script};
-use protocol_tests::transactions::{GROUP, find_coordinator, stable_offset, wait_for_state};
-use protocol_tests::wait::{LIMIT, wait_until};
+use protocol_tests::transactions::{GROUP, find_coordinator, stable_offset};
+use protocol_tests::wait::wait_until;
 use protocol_tests::wire::{Connection, commit_request, metadata};
 use protocol_tests::{Broker, skip_unless_barnabas};
 
@@ -212,6 +207,15 @@ fn a_share_group_gets_the_records_that_replace_finished_ones() {
 
 #[cfg(feature = "later-tiers")]
 mod second {
+    use std::time::Duration;
+
+    use nix::sys::signal::Signal;
+    use protocol_tests::cluster::Cluster;
+    use protocol_tests::process::RunningProgram;
+    use protocol_tests::tools::{kcat, start_node_script, start_python_script};
+    use protocol_tests::transactions::wait_for_state;
+    use protocol_tests::wait::LIMIT;
+
     use super::*;
 
     #[test]

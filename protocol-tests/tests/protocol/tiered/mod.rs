@@ -18,4 +18,6 @@ mod second {
     mod uploads_empty_a_full_disk;
 }
 
-pub(crate) use self::store::{expect_of, settle_mark};
+#[cfg(feature = "later-tiers")]
+pub(crate) use self::store::expect_of;
+pub(crate) use self::store::settle_mark;

@@ -3,12 +3,11 @@
 use std::fs::File;
 
 use protocol_tests::ports::free_port;
-use protocol_tests::stock::StockTools;
 use protocol_tests::topics::create_topic;
-use protocol_tests::transactions::{TransactionVersion, TransactionalProducer, read_committed};
+use protocol_tests::transactions::{TransactionVersion, TransactionalProducer};
 use protocol_tests::wait::LIMIT;
 use protocol_tests::wire::{self, Connection};
-use protocol_tests::{Broker, KafkaRelease, skip_unless_barnabas};
+use protocol_tests::{Broker, skip_unless_barnabas};
 
 use super::{assert_says, command, output, run_tool, start_tool};
 
@@ -357,6 +356,10 @@ fn the_consumer_reads_to_the_end_or_the_last_records() {
 
 #[cfg(feature = "later-tiers")]
 mod second {
+    use protocol_tests::KafkaRelease;
+    use protocol_tests::stock::StockTools;
+    use protocol_tests::transactions::read_committed;
+
     use super::*;
 
     #[test]

@@ -1,7 +1,6 @@
 //! Defaults, help, completion, the flags of `start`, and what a failed connection says.
 
 use std::fs;
-use std::process::Command;
 
 use protocol_tests::ports::free_port;
 use protocol_tests::process::run;
@@ -141,6 +140,8 @@ fn a_failed_connection_says_at_once_what_to_pass() {
 
 #[cfg(feature = "later-tiers")]
 mod second {
+    use std::process::Command;
+
     use super::*;
 
     #[test]

@@ -2,10 +2,8 @@
 
 use std::fs;
 
-use protocol_tests::cluster::Cluster;
-use protocol_tests::log_dirs::{files_below, utf8, with_suffix};
+use protocol_tests::log_dirs::utf8;
 use protocol_tests::page::Page;
-use protocol_tests::topics::set_option;
 use protocol_tests::{Broker, skip_unless_barnabas};
 use serde_json::{Value, json};
 
@@ -61,6 +59,10 @@ fn capacity_reads_the_local_retention_of_an_applied_topic() {
 
 #[cfg(feature = "later-tiers")]
 mod second {
+    use protocol_tests::cluster::Cluster;
+    use protocol_tests::log_dirs::{files_below, with_suffix};
+    use protocol_tests::topics::set_option;
+
     use super::*;
 
     #[test]

@@ -10,18 +10,15 @@ use kafka_protocol::messages::fetch_response::PartitionData;
 use kafka_protocol::messages::txn_offset_commit_request::TxnOffsetCommitRequestTopic;
 use kafka_protocol::messages::{FetchRequest, TxnOffsetCommitRequest};
 use kafka_protocol::records::Record;
-use protocol_tests::cluster::{Cluster, QUICK_FAILOVER, Roles};
-use protocol_tests::log_dirs::compacted_up_to;
-use protocol_tests::tools::read_with_kcat;
-use protocol_tests::topics::{create_topic, delete_topic, set_option};
+use protocol_tests::Broker;
+use protocol_tests::topics::delete_topic;
 use protocol_tests::transactions::TransactionVersion::{V1, V2};
 use protocol_tests::transactions::{
-    GROUP, TRANSACTION, TransactionalProducer, describe_transaction, find_coordinator,
-    id_in_partition, init_request, read_committed, stable_offset, wait_for_state,
+    GROUP, TransactionalProducer, describe_transaction, find_coordinator, read_committed,
+    stable_offset, wait_for_state,
 };
 use protocol_tests::wait::pause;
 use protocol_tests::wire::{self, Connection, encode_batch, fetch, list_offsets};
-use protocol_tests::{Broker, BrokerKind};
 
 const UNCOMMITTED: i8 = 0;
 const COMMITTED: i8 = 1;
@@ -286,33 +283,40 @@ fn old_producers_get_an_error_that_they_retry_while_there_is_no_coordinator() {
     }
 }
 
-/// Appends a record with a key of its own, which is so large that the next one starts a segment.
-fn fill_segment(client: &mut Connection, topic: &str) -> i64 {
-    let record = Record {
-        key: Some("filler".into()),
-        ..wire::record(0, &vec![0; 600_000])
-    };
-    let (error_code, offset) = client.try_produce_batch(topic, encode_batch(&[record]));
-    assert_eq!(error_code, 0);
-    offset
-}
-
-/// Closes the active segment and returns the base offset of the next one.
-fn roll(client: &mut Connection, topic: &str) -> i64 {
-    fill_segment(client, topic);
-    fill_segment(client, topic)
-}
-
-/// The offsets at which a consumer of committed records finds those of transactions.
-fn committed_offsets(broker: &Broker, topic: &str) -> Vec<i64> {
-    let text = String::from_utf8(read_with_kcat(broker, topic, "%k %o\n")).unwrap();
-    let offsets = text.lines().filter_map(|line| line.strip_prefix("key "));
-    offsets.map(|offset| offset.parse().unwrap()).collect()
-}
-
 #[cfg(feature = "later-tiers")]
 mod second {
+    use protocol_tests::BrokerKind;
+    use protocol_tests::cluster::{Cluster, QUICK_FAILOVER, Roles};
+    use protocol_tests::log_dirs::compacted_up_to;
+    use protocol_tests::tools::read_with_kcat;
+    use protocol_tests::topics::{create_topic, set_option};
+    use protocol_tests::transactions::{TRANSACTION, id_in_partition, init_request};
+
     use super::*;
+
+    /// Appends a record with a key of its own, which is so large that the next one starts a segment.
+    fn fill_segment(client: &mut Connection, topic: &str) -> i64 {
+        let record = Record {
+            key: Some("filler".into()),
+            ..wire::record(0, &vec![0; 600_000])
+        };
+        let (error_code, offset) = client.try_produce_batch(topic, encode_batch(&[record]));
+        assert_eq!(error_code, 0);
+        offset
+    }
+
+    /// Closes the active segment and returns the base offset of the next one.
+    fn roll(client: &mut Connection, topic: &str) -> i64 {
+        fill_segment(client, topic);
+        fill_segment(client, topic)
+    }
+
+    /// The offsets at which a consumer of committed records finds those of transactions.
+    fn committed_offsets(broker: &Broker, topic: &str) -> Vec<i64> {
+        let text = String::from_utf8(read_with_kcat(broker, topic, "%k %o\n")).unwrap();
+        let offsets = text.lines().filter_map(|line| line.strip_prefix("key "));
+        offsets.map(|offset| offset.parse().unwrap()).collect()
+    }
 
     #[test]
     fn the_next_coordinator_completes_a_prepared_transaction() {

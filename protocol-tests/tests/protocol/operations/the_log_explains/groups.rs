@@ -6,10 +6,9 @@ use kafka_protocol::messages::{
     ConsumerGroupHeartbeatRequest, DescribeGroupsRequest, JoinGroupRequest, LeaveGroupRequest,
     SyncGroupRequest,
 };
-use protocol_tests::tools::kcat;
 use protocol_tests::transactions::{GROUP, find_coordinator};
 use protocol_tests::wait::wait_until;
-use protocol_tests::wire::{Connection, frame, group_id, str_bytes, topic_name};
+use protocol_tests::wire::{Connection, group_id, str_bytes, topic_name};
 use protocol_tests::{Broker, skip_unless_barnabas};
 use serde_json::{Value, json};
 
@@ -186,6 +185,8 @@ fn many_groups_give_a_summary_unless_the_level_is_debug() {
 
 #[cfg(feature = "later-tiers")]
 mod second {
+    use protocol_tests::tools::kcat;
+
     use super::*;
 
     #[test]
@@ -221,6 +222,8 @@ mod second {
 
 #[cfg(feature = "later-tiers")]
 mod release {
+    use protocol_tests::wire::frame;
+
     use super::*;
 
     #[test]

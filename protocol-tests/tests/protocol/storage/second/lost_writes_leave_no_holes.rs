@@ -22,7 +22,7 @@ static VALUE: [u8; 400_000] = [b'v'; 400_000];
 
 /// The offsets of all records that a consumer gets from a leader.
 fn readable_offsets(mut client: Connection) -> Vec<i64> {
-    let mut offsets = Vec::new();
+    let mut offsets: Vec<i64> = Vec::new();
     loop {
         let records = client.fetch("t", offsets.last().map_or(0, |last| last + 1));
         if records.is_empty() {

@@ -4,18 +4,15 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::os::unix::fs::FileExt;
 use std::path::PathBuf;
-use std::time::Duration;
 
 use protocol_tests::cluster::{Cluster, Roles};
-use protocol_tests::link::Link;
-use protocol_tests::log_dirs::{SmallFileSystem, compacted_up_to, copy_dir, files_below};
+use protocol_tests::log_dirs::{compacted_up_to, copy_dir, files_below};
 use protocol_tests::metrics::MetricsEndpoint;
-use protocol_tests::minio::{self, Minio};
 use protocol_tests::process::run;
-use protocol_tests::topics::{create_topic, delete_records, delete_topic};
+use protocol_tests::topics::{create_topic, delete_topic};
 use protocol_tests::wait::{LIMIT, wait_until};
 use protocol_tests::wire::Connection;
-use protocol_tests::{BrokerKind, skip, skip_unless_barnabas};
+use protocol_tests::{BrokerKind, skip_unless_barnabas};
 
 use super::site::{AGE, EAGERLY_COMPACTED, Node, Site, put, table, wait_for_cut};
 use crate::tiered::numbered::{assert_log, create_with_remote_part, write};
@@ -339,6 +336,9 @@ fn incomplete_cuts_expire_and_leave_the_last_complete_one_whole() {
 
 #[cfg(feature = "later-tiers")]
 mod second {
+    use protocol_tests::log_dirs::SmallFileSystem;
+    use protocol_tests::topics::delete_records;
+
     use super::*;
 
     #[test]
@@ -385,6 +385,12 @@ mod second {
 
 #[cfg(feature = "later-tiers")]
 mod release {
+    use std::time::Duration;
+
+    use protocol_tests::link::Link;
+    use protocol_tests::minio::{self, Minio};
+    use protocol_tests::skip;
+
     use super::*;
 
     #[test]
