@@ -156,7 +156,7 @@ impl Member {
 }
 
 /// Returns an id that is unique in this process, and a UUID in base64 as Kafka 4.1 requires.
-pub(crate) fn new_member_id() -> String {
+pub fn new_member_id() -> String {
     static COUNT: AtomicU32 = AtomicU32::new(0);
     format!("member{:015}A", COUNT.fetch_add(1, Ordering::Relaxed))
 }

@@ -16,6 +16,7 @@ use serde_json::{Value, json};
 
 use super::cells::{Cell, Measurement, ProcessLifetime, WarmUp, side_by_side};
 use super::contestant::{Contestant, ContestantKind, Programs};
+use super::machine;
 use super::machine::{MachineNoise, NoiseMeter, RealTimePriority};
 use super::warm_up::{COMPILER_PERCENT, measure_compiler_share, repeat_until_settled};
 

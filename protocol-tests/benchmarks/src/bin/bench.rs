@@ -189,7 +189,7 @@ fn describe_run(plan: &BenchmarkPlan) -> String {
         field(&read("/proc/cpuinfo"), "model name"),
         field(&read("/proc/meminfo"), "MemTotal"),
         read("/proc/sys/kernel/osrelease").trim(),
-        protocol_tests::bench::machine::congestion_control(),
+        benchmarks::bench::machine::congestion_control(),
     )
 }
 

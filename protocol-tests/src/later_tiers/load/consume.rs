@@ -23,7 +23,7 @@ use crate::wait::pause;
 const LOOKED_AT: usize = FETCH_HEAD + 4;
 
 /// The time that a Fetch waits for new records, as by default in Java.
-pub(super) const POLL: Duration = Duration::from_millis(500);
+pub const POLL: Duration = Duration::from_millis(500);
 
 /// The maximum number of bytes to discard in one call.
 const DRAIN: usize = 4 << 20;

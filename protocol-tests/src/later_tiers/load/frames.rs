@@ -157,7 +157,7 @@ pub fn parse_fetch_head(response: &[u8], correlation: i32) -> io::Result<FetchRe
 }
 
 /// Returns the value of an unsigned varint and its size in bytes.
-pub(super) fn parse_varint(bytes: &[u8]) -> io::Result<(usize, usize)> {
+pub fn parse_varint(bytes: &[u8]) -> io::Result<(usize, usize)> {
     let mut value = 0;
     for (at, byte) in bytes.iter().take(5).enumerate() {
         value |= usize::from(byte & 0x7f) << (7 * at);
@@ -168,7 +168,7 @@ pub(super) fn parse_varint(bytes: &[u8]) -> io::Result<(usize, usize)> {
     Err(invalid("a length of more than five bytes"))
 }
 
-pub(super) fn put_varint(out: &mut Vec<u8>, mut value: u64) {
+pub fn put_varint(out: &mut Vec<u8>, mut value: u64) {
     while value >= 0x80 {
         out.push(u8::try_from(value & 0x7f).expect("seven bits") | 0x80);
         value >>= 7;
@@ -176,15 +176,15 @@ pub(super) fn put_varint(out: &mut Vec<u8>, mut value: u64) {
     out.push(u8::try_from(value).expect("seven bits"));
 }
 
-pub(crate) fn i16_at(bytes: &[u8], at: usize) -> i16 {
+pub fn i16_at(bytes: &[u8], at: usize) -> i16 {
     i16::from_be_bytes(bytes[at..at + 2].try_into().expect("two bytes"))
 }
 
-pub(crate) fn i32_at(bytes: &[u8], at: usize) -> i32 {
+pub fn i32_at(bytes: &[u8], at: usize) -> i32 {
     i32::from_be_bytes(bytes[at..at + 4].try_into().expect("four bytes"))
 }
 
-pub(crate) fn i64_at(bytes: &[u8], at: usize) -> i64 {
+pub fn i64_at(bytes: &[u8], at: usize) -> i64 {
     i64::from_be_bytes(bytes[at..at + 8].try_into().expect("eight bytes"))
 }
 

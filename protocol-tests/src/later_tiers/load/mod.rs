@@ -26,7 +26,7 @@ use hdrhistogram::Histogram;
 /// The time limit for a response.
 pub(crate) const PATIENCE: Duration = Duration::from_secs(60);
 
-pub(crate) fn connect(port: u16) -> io::Result<TcpStream> {
+pub fn connect(port: u16) -> io::Result<TcpStream> {
     let stream = TcpStream::connect(("127.0.0.1", port))?;
     stream.set_nodelay(true)?;
     stream.set_read_timeout(Some(PATIENCE))?;
@@ -34,7 +34,7 @@ pub(crate) fn connect(port: u16) -> io::Result<TcpStream> {
     Ok(stream)
 }
 
-pub(crate) fn invalid(what: impl Display) -> io::Error {
+pub fn invalid(what: impl Display) -> io::Error {
     io::Error::new(io::ErrorKind::InvalidData, what.to_string())
 }
 
@@ -52,7 +52,7 @@ pub fn latency_histogram() -> Histogram<u64> {
     Histogram::new_with_bounds(1, 60_000_000_000, 3).expect("the bounds are in order")
 }
 
-pub(crate) fn record_latency(latencies: &mut Histogram<u64>, latency: Duration) {
+pub fn record_latency(latencies: &mut Histogram<u64>, latency: Duration) {
     let nanos = u64::try_from(latency.as_nanos()).unwrap_or(u64::MAX);
     latencies.saturating_record(nanos.max(1));
 }

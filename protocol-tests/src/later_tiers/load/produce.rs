@@ -195,7 +195,7 @@ impl BatchSender {
 }
 
 /// Returns the first frame in `bytes`, including its size field, if it is complete.
-pub(super) fn first_frame(bytes: &[u8]) -> io::Result<Option<&[u8]>> {
+pub fn first_frame(bytes: &[u8]) -> io::Result<Option<&[u8]>> {
     if bytes.len() < 4 {
         return Ok(None);
     }

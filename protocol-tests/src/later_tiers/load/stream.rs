@@ -60,7 +60,7 @@ impl LoadStream {
 
     /// Discards up to `buffer.len()` bytes; returns their number. Without TLS, the kernel does not
     /// even copy them.
-    pub(super) fn discard(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+    pub fn discard(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         match self {
             Self::Plain(stream) => {
                 let flags = MsgFlags::MSG_TRUNC | MsgFlags::MSG_WAITALL;
