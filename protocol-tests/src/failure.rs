@@ -66,8 +66,15 @@ pub fn wait_ran_out(message: impl Display) -> ! {
 
 /// Copies the panics in the output of another program to that of the test, for the runner.
 pub fn report_panics(output: &str) {
-    let is_bug = |line: &&str| line.contains(PANIC) || line.contains(VIOLATION);
-    output.lines().filter(is_bug).for_each(report_panic);
+    output
+        .lines()
+        .filter(|line| is_bug(line))
+        .for_each(report_panic);
+}
+
+/// Whether a line in the output of another program shows a panic or a violated invariant.
+pub(crate) fn is_bug(line: &str) -> bool {
+    line.contains(PANIC) || line.contains(VIOLATION)
 }
 
 /// Treats the crash of a node like its panic. A failed allocation or a stack overflow prints none.
@@ -77,7 +84,7 @@ pub(crate) fn report_crash(exit: ExitStatus) {
     }
 }
 
-fn is_crash(exit: ExitStatus) -> bool {
+pub(crate) fn is_crash(exit: ExitStatus) -> bool {
     matches!(
         exit.signal(),
         Some(SIGABRT | SIGBUS | SIGFPE | SIGILL | SIGSEGV)

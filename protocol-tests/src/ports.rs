@@ -1,11 +1,17 @@
-//! Ports for the listeners of tests, which run in several processes at the same time.
+//! Ports for the listeners of tests, which run at the same time as threads and as processes.
 
-use std::fs;
+use std::cell::RefCell;
 use std::net::{TcpListener, UdpSocket};
+use std::{fs, mem, thread};
 
 use crate::random::{SeededRandom, clock_nanos};
 
-/// Returns a TCP port that is free, and that no other test gets while this process runs.
+thread_local! {
+    /// The reservations of the test that runs on this thread.
+    static RESERVATIONS: RefCell<Vec<UdpSocket>> = const { RefCell::new(Vec::new()) };
+}
+
+/// Returns a TCP port that is free, and that no other test gets while this one runs.
 pub fn free_port() -> u16 {
     free_ports(1)
 }
@@ -30,8 +36,19 @@ pub fn free_ports(count: u16) -> u16 {
 /// The UDP port with the same number is the reservation, which also holds while a broker is stopped.
 fn reserve(port: u16) -> bool {
     let address = ("127.0.0.1", port);
-    let reservation = UdpSocket::bind(address).map(std::mem::forget);
+    let reservation = UdpSocket::bind(address).map(keep);
     reservation.is_ok() && TcpListener::bind(address).is_ok()
+}
+
+/// Keeps a reservation until its test ends. Under `cargo test`, hundreds of tests share a process,
+/// whose descriptors would not suffice for the reservations of all.
+fn keep(reservation: UdpSocket) {
+    // libtest names the thread of a test. Other threads may end while the port is still in use.
+    if thread::current().name().is_some() {
+        RESERVATIONS.with_borrow_mut(|kept| kept.push(reservation));
+    } else {
+        mem::forget(reservation);
+    }
 }
 
 #[cfg(test)]

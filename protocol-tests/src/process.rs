@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 
-use crate::failure::{report_crash, report_panics, wait_ran_out};
+use crate::failure::{is_bug, is_crash, report_crash, report_panics, wait_ran_out};
 use crate::pauses::{PAUSES, Signals};
 use crate::permission::require_program;
 
@@ -23,6 +23,7 @@ pub struct RunningProgram {
     signals: Signals,
     started: Instant,
     stdin: Option<ChildStdin>,
+    is_node: bool,
     state: Arc<SharedState>,
 }
 
@@ -84,15 +85,15 @@ fn spawn(name: &str, command: &mut Command) -> (Child, Pid) {
 
 impl RunningProgram {
     pub fn start(name: &str, command: &mut Command) -> Self {
-        Self::start_with(name, command, drop)
+        Self::start_with(name, command, false)
     }
 
     /// Starts a node, whose crash fails the test even if the test no longer needs the node.
     pub(crate) fn start_node(name: &str, command: &mut Command) -> Self {
-        Self::start_with(name, command, report_crash)
+        Self::start_with(name, command, true)
     }
 
-    fn start_with(name: &str, command: &mut Command, on_exit: fn(ExitStatus)) -> Self {
+    fn start_with(name: &str, command: &mut Command, is_node: bool) -> Self {
         let started = Instant::now();
         let (mut child, pid) = spawn(name, command);
         let printed = Arc::new(SharedState::default());
@@ -109,7 +110,9 @@ impl RunningProgram {
         thread::spawn(move || {
             let exit = child.wait().expect("a child can be waited for");
             watched.mark_ended();
-            on_exit(exit);
+            if is_node {
+                report_crash(exit);
+            }
             watcher.update(|state| state.exit = Some(exit));
         });
         Self {
@@ -118,6 +121,7 @@ impl RunningProgram {
             signals,
             started,
             stdin,
+            is_node,
             state: printed,
         }
     }
@@ -224,6 +228,19 @@ impl RunningProgram {
     pub fn last_output(&self) -> String {
         last_lines(&self.state.lock().lines)
     }
+
+    /// Fails a test that has not noticed a panic or a crash. Under `cargo test`, no runner would
+    /// find the report of it in the output.
+    fn assert_no_bug(&self) {
+        let name = &self.name;
+        let state = self.state.lock();
+        if let Some(line) = state.lines.iter().find(|line| is_bug(line)) {
+            panic!("{name} has a bug: {line}");
+        }
+        if let Some(exit) = state.exit.filter(|exit| self.is_node && is_crash(*exit)) {
+            panic!("{name} has crashed with {exit}");
+        }
+    }
 }
 
 pub(crate) fn last_lines(lines: &[String]) -> String {
@@ -239,6 +256,9 @@ impl Drop for RunningProgram {
         let _ = self
             .state
             .wait(limit, |state| (state.open_streams == 0).then_some(()));
+        if !thread::panicking() {
+            self.assert_no_bug();
+        }
     }
 }
 
@@ -310,7 +330,11 @@ pub fn run(name: &str, command: &mut Command, input: &[u8], limit: Duration) -> 
         stderr: String::from_utf8_lossy(&stderr.join().expect("the reader does not panic"))
             .into_owned(),
     };
-    report_panics(&output.all_text());
+    let text = output.all_text();
+    report_panics(&text);
+    if !thread::panicking() {
+        assert!(!text.lines().any(is_bug), "{name} has a bug:\n{text}");
+    }
     if status.1 {
         wait_ran_out(format!(
             "{name} did not end within {limit:?} ({command:?})\nstandard error: {}\nstandard output: {}",
