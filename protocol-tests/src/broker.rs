@@ -50,7 +50,10 @@ pub fn is_barnabas_under_test() -> bool {
 
 /// The broker binary: `BARNABAS_BIN`, or the one that cargo has built beside this test.
 pub fn binary() -> PathBuf {
-    if let Some(given) = std::env::var_os("BARNABAS_BIN") {
+    // Cargo sets the second variable for the protocol tests. Other programs find the binary by
+    // their own path.
+    let variables = ["BARNABAS_BIN", "CARGO_BIN_EXE_barnabas"];
+    if let Some(given) = variables.into_iter().find_map(std::env::var_os) {
         return PathBuf::from(given);
     }
     let test = std::env::current_exe().expect("a program knows its path");
@@ -79,7 +82,7 @@ pub struct Broker {
     /// The roles, listeners and voters of a node of a cluster, which replace those of a single node.
     pub(crate) cluster_properties: Option<String>,
     /// Another binary than [`binary`].
-    pub(crate) binary: Option<PathBuf>,
+    pub binary: Option<PathBuf>,
     /// Other options of Apache Kafka's virtual machine than those for a quick start.
     pub java_options: Option<&'static [&'static str]>,
     /// It is dropped before the directory, in which it would create files again.
@@ -592,7 +595,7 @@ impl Drop for Broker {
 }
 
 /// Properties for a listener of clients, which is also advertised, and one of the controller.
-pub(crate) fn listener_properties(port: u16, controller_port: u16) -> String {
+pub fn listener_properties(port: u16, controller_port: u16) -> String {
     format!(
         "listeners=PLAINTEXT://127.0.0.1:{port},CONTROLLER://127.0.0.1:{controller_port}\n\
          advertised.listeners=PLAINTEXT://127.0.0.1:{port}\n\

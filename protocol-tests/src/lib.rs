@@ -69,6 +69,9 @@ macro_rules! skip_unless_barnabas {
     };
 }
 
+// Cargo.toml says why this dependency is here.
+use num_traits as _;
+
 pub use broker::{Broker, BrokerKind, is_barnabas_under_test};
 #[cfg(feature = "later-tiers")]
 pub use later_tiers::*;

@@ -1,9 +1,9 @@
-//! Runs each test in a process of its own, as many at a time as their shares allow.
+//! Runs each test in a process of its own.
 
 use std::fs::{self, File};
 use std::path::Path;
 use std::process::{Command, Stdio};
-use std::sync::mpsc;
+use std::sync::{Mutex, mpsc};
 use std::thread;
 use std::time::{Duration, Instant};
 
@@ -14,12 +14,12 @@ use protocol_tests::failure::has_program_panicked;
 use protocol_tests::installation::RUN_DIRECTORY;
 use protocol_tests::measure::allow_many_files;
 use protocol_tests::pauses::{PAUSES, Signals};
-use protocol_tests::permission::{NO_CORE, NO_FOREIGN_PROGRAMS};
+use protocol_tests::permission::NO_FOREIGN_PROGRAMS;
 use protocol_tests::{is_barnabas_under_test, skip};
 
 use super::report::{Outcome, TestResult};
 use super::retry::retry;
-use super::schedule::{Schedule, Share};
+use super::schedule::{Phase, phases};
 use super::tiers::{Job, Tier};
 
 /// A test that runs for this long counts as blocked, and fails.
@@ -51,7 +51,11 @@ pub(crate) fn run_all(jobs: &[Job], repeats: Option<usize>) -> Vec<TestResult> {
         has_pauses: repeats.is_some(),
         has_kafka: !is_barnabas_under_test() || std::env::var_os("PROTOCOL_TESTS_RECORD").is_some(),
     };
-    let mut results = run.pool((0..repeats.unwrap_or(1)).flat_map(|_| jobs));
+    let cores = thread::available_parallelism().map_or(1, usize::from);
+    let mut results = Vec::new();
+    for phase in phases(jobs, cores.min(CORES_MAX), run.has_kafka) {
+        results.extend(run.pool(&phase, repeats.unwrap_or(1)));
+    }
     if repeats.is_none() {
         retry(&mut results, |job| run.one(job));
     }
@@ -59,40 +63,25 @@ pub(crate) fn run_all(jobs: &[Job], repeats: Option<usize>) -> Vec<TestResult> {
 }
 
 impl Run<'_> {
-    fn pool<'a>(&self, jobs: impl Iterator<Item = &'a Job>) -> Vec<TestResult> {
-        let cores = thread::available_parallelism().map_or(1, usize::from);
-        let queued = jobs.map(|job| (self.share(job), job)).collect();
-        let mut schedule = Schedule::new(cores.min(CORES_MAX), queued);
-        let mut results = Vec::new();
+    fn pool(&self, phase: &Phase<'_>, repeats: usize) -> Vec<TestResult> {
+        let queue = Mutex::new((0..repeats).flat_map(|_| &phase.jobs));
+        let next = || queue.lock().expect("no holder panics").next();
         let (sender, ended) = mpsc::channel();
         thread::scope(|scope| {
-            loop {
-                while let Some((share, job)) = schedule.start_next() {
-                    let sender = sender.clone();
-                    scope.spawn(move || _ = sender.send((share, self.one(job))));
-                }
-                if schedule.is_idle() {
-                    return;
-                }
-                let (share, result) = ended.recv().expect("this thread has a sender");
-                schedule.finish(share);
-                result.print();
-                results.push(result);
+            for sender in vec![sender; phase.at_once] {
+                scope.spawn(move || {
+                    while let Some(job) = next() {
+                        let _ = sender.send(self.one(job));
+                    }
+                });
             }
-        });
-        results
-    }
-
-    fn share(&self, job: &Job) -> Share {
-        match job.share {
-            Share::None if self.has_kafka => Share::OneCore,
-            share => share,
-        }
+            ended.iter().inspect(TestResult::print).collect()
+        })
     }
 
     /// A test that measures time is never paused.
     fn is_paused(&self, job: &Job) -> bool {
-        self.has_pauses && job.share != Share::WholeMachine
+        self.has_pauses && !job.is_alone
     }
 
     fn one(&self, job: &Job) -> TestResult {
@@ -121,9 +110,6 @@ impl Run<'_> {
             // The directory has no programs, which also stops a test that bypasses the harness.
             command.env("PATH", self.directory);
             command.env(NO_FOREIGN_PROGRAMS, "1");
-        }
-        if self.share(job) == Share::None {
-            command.env(NO_CORE, "1");
         }
         if self.is_paused(job) {
             command.env(PAUSES, "1");
@@ -234,26 +220,18 @@ mod tests {
     }
 
     #[test]
-    fn tier_and_share_restrict_programs_unless_kafka_may_run() {
-        let restrictions = |tier, share, has_kafka| {
-            let directory = Path::new("/run");
-            let test = Test::named("a");
+    fn the_first_tier_restricts_programs_unless_kafka_may_run() {
+        let is_restricted = |path, has_kafka| {
             let run = Run {
-                directory,
+                directory: Path::new("/run"),
                 has_pauses: false,
                 has_kafka,
             };
-            let command = run.command(&Job { test, tier, share });
-            [NO_FOREIGN_PROGRAMS, NO_CORE].map(|name| command.get_envs().any(|it| it.0 == name))
+            let command = run.command(&Job::new(Test::at(path)));
+            command.get_envs().any(|it| it.0 == NO_FOREIGN_PROGRAMS)
         };
-        assert_eq!(
-            restrictions(Tier::First, Share::OneCore, false),
-            [true, false]
-        );
-        assert_eq!(
-            restrictions(Tier::Second, Share::None, false),
-            [false, true]
-        );
-        assert_eq!(restrictions(Tier::First, Share::None, true), [false, false]);
+        assert!(is_restricted("a", false));
+        assert!(!is_restricted("second::a", false));
+        assert!(!is_restricted("a", true));
     }
 }

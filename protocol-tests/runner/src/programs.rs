@@ -3,14 +3,18 @@
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use protocol_tests::process::{TOOL_LIMIT, run};
 use serde_json::Value;
+
+use super::tiers::Tier;
 
 #[derive(Clone, Debug)]
 pub(crate) struct Test {
-    /// The name of its program and its path there, such as `unit::log::read::tests::it_reads`.
-    pub(crate) name: String,
+    /// The start of the names of all tests of its program, such as `protocol` or `unit::log`.
+    pub(crate) program: String,
+    /// The name that libtest has for it, such as `read::tests::it_reads`.
     pub(crate) path: String,
+    /// The second tier for the packages that plain `cargo test` does not build.
+    pub(crate) lowest_tier: Tier,
     pub(crate) executable: PathBuf,
     /// The directory of its package, in which cargo would run it.
     pub(crate) directory: PathBuf,
@@ -28,28 +32,31 @@ pub(crate) fn find_tests(cargo_messages: &str) -> Vec<Test> {
 fn tests_of(artifact: &Value) -> Vec<Test> {
     let text = |value: &Value| value.as_str().expect("cargo writes a string").to_owned();
     let target = text(&artifact["target"]["name"]);
-    let program = match target.as_str() {
-        "protocol_tests" => "harness",
-        name if artifact["target"]["kind"][0] == "test" => name,
-        name => &match name.strip_prefix("barnabas_") {
-            Some(layer) => format!("unit::{layer}"),
-            None => "unit".to_owned(),
+    let (program, lowest_tier) = match target.as_str() {
+        "protocol" => ("protocol".to_owned(), Tier::First),
+        "protocol_tests" => ("harness".to_owned(), Tier::First),
+        "benchmarks" => ("harness".to_owned(), Tier::Second),
+        "run-tests" => ("harness::runner".to_owned(), Tier::Second),
+        name => match name.strip_prefix("barnabas_") {
+            Some(layer) => (format!("unit::{layer}"), Tier::First),
+            None => ("unit".to_owned(), Tier::First),
         },
     };
     let executable = PathBuf::from(text(&artifact["executable"]));
     let manifest = text(&artifact["manifest_path"]);
     let directory = Path::new(&manifest).parent().expect("it is a file");
-    let list = run(
-        program,
-        Command::new(&executable).arg("--list"),
-        b"",
-        TOOL_LIMIT,
+    let list = Command::new(&executable).arg("--list").output();
+    let list = list.expect("a test program starts");
+    assert!(
+        list.status.success(),
+        "{executable:?} lists no tests: {list:?}"
     );
-    let list = list.expect_success().text();
+    let list = String::from_utf8_lossy(&list.stdout);
     let paths = list.lines().filter_map(|line| line.strip_suffix(": test"));
     let test = |path: &str| Test {
-        name: format!("{program}::{path}"),
+        program: program.clone(),
         path: path.to_owned(),
+        lowest_tier,
         executable: executable.clone(),
         directory: directory.to_owned(),
     };
@@ -58,10 +65,12 @@ fn tests_of(artifact: &Value) -> Vec<Test> {
 
 #[cfg(test)]
 impl Test {
-    pub(crate) fn named(name: &str) -> Self {
+    /// A test with this path in the program `p`.
+    pub(crate) fn at(path: &str) -> Self {
         Self {
-            name: name.to_owned(),
-            path: String::new(),
+            program: "p".to_owned(),
+            path: path.to_owned(),
+            lowest_tier: Tier::First,
             executable: PathBuf::new(),
             directory: PathBuf::new(),
         }

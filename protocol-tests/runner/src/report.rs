@@ -43,7 +43,7 @@ impl TestResult {
 
     /// Prints one line, and then the output of a failed test or the notes of another one.
     pub(crate) fn print(&self) {
-        let name = &self.job.test.name;
+        let name = &self.job.name;
         println!("{:7} {} {name}", self.outcome.word(), self.times());
         // In the other programs, such lines come from expected panics and from tests of the notes.
         let has_notes = name.starts_with("protocol::");
@@ -86,9 +86,7 @@ pub(crate) fn print_slowest(results: &mut [TestResult]) {
     results.sort_by_key(|result| Reverse(result.wall));
     println!("\n=== the slowest tests");
     for result in results.iter().take(SLOWEST_SHOWN) {
-        let share = result.job.share.name();
-        let name = &result.job.test.name;
-        println!("{} {share:5}  {name}", result.times());
+        println!("{} {}", result.times(), result.job.name);
     }
     let cpu: Duration = results.iter().map(|result| result.cpu).sum();
     println!("All tests took {} s of CPU time.", cpu.as_secs());
@@ -99,7 +97,7 @@ pub(crate) fn print_slowest(results: &mut [TestResult]) {
 /// excerpt of its output follows the line of an unsteady or failed test.
 pub(crate) fn write_results(results: &[TestResult], file: &Path) -> io::Result<()> {
     let line = |result: &TestResult| {
-        let head = format!("{}: {}", result.outcome.word(), result.job.test.name);
+        let head = format!("{}: {}", result.outcome.word(), result.job.name);
         match &result.outcome {
             Outcome::Skipped(reason) => format!("{head}: {reason}\n"),
             Outcome::Failed | Outcome::Unsteady => format!("{head}\n{}", result.excerpt()),
@@ -115,15 +113,13 @@ pub(crate) fn write_results(results: &[TestResult], file: &Path) -> io::Result<(
 mod tests {
     use super::*;
     use crate::programs::Test;
-    use crate::schedule::Share;
     use crate::tiers::Tier;
 
     impl TestResult {
         pub(crate) fn of(tier: Tier, outcome: Outcome, output: &str) -> Self {
-            let test = Test::named("a");
-            let share = Share::OneCore;
+            let job = Job::new(Test::at("a"));
             Self {
-                job: Job { test, tier, share },
+                job: Job { tier, ..job },
                 outcome,
                 wall: Duration::ZERO,
                 cpu: Duration::ZERO,
@@ -143,7 +139,9 @@ mod tests {
         let panic = "    thread panicked at x\n    passed: b\n";
         assert_eq!(
             std::fs::read_to_string(file.path()).unwrap(),
-            format!("passed: a\nunsteady: a\n{panic}failed: a\n{panic}skipped: a: no disk\n")
+            format!(
+                "passed: p::a\nunsteady: p::a\n{panic}failed: p::a\n{panic}skipped: p::a: no disk\n"
+            )
         );
     }
 }

@@ -19,7 +19,7 @@ pub(crate) fn retry(results: &mut [TestResult], mut run: impl FnMut(&Job) -> Tes
         return;
     }
     for first in candidates {
-        println!("\n=== once more, alone: {}", first.job.test.name);
+        println!("\n=== once more, alone: {}", first.job.name);
         let second = run(&first.job);
         second.print();
         match second.outcome {

@@ -1,116 +1,65 @@
-//! Decides which test starts next.
+//! Decides in which order tests start, and how many run at the same time.
 
-/// How much of the machine a test needs.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Share {
-    /// The test waits for most of its time, for example until sessions expire.
-    None,
-    OneCore,
-    /// The test measures time, so no other test runs beside it.
-    WholeMachine,
+use protocol_tests::recording::checksum;
+
+use super::tiers::{Job, Tier};
+
+/// The tests of the first two tiers wait for about two thirds of their time, for example until a
+/// session expires.
+const TESTS_PER_CORE: usize = 3;
+
+/// Tests that run beside each other. A phase begins when the one before it has ended.
+pub(crate) struct Phase<'a> {
+    pub(crate) jobs: Vec<&'a Job>,
+    pub(crate) at_once: usize,
 }
 
-impl Share {
-    pub(crate) fn name(self) -> &'static str {
-        match self {
-            Self::None => "waits",
-            Self::OneCore => "core",
-            Self::WholeMachine => "alone",
-        }
-    }
-
-    pub(crate) fn parse(name: &str) -> Result<Self, String> {
-        let all = [Self::None, Self::OneCore, Self::WholeMachine];
-        let share = all.into_iter().find(|it| it.name() == name);
-        share.ok_or_else(|| format!("{name} is no share"))
-    }
-}
-
-/// Tests that wait still start processes, so their number has a limit too.
-const WAITING_TESTS_PER_CORE: usize = 2;
-
-/// The tests that have not started yet, and the shares of the running ones.
-pub(crate) struct Schedule<T> {
-    cores: usize,
-    queued: Vec<(Share, T)>,
-    running: Vec<Share>,
-}
-
-impl<T> Schedule<T> {
-    /// Tests with the same share start in the given order.
-    pub(crate) fn new(cores: usize, mut queued: Vec<(Share, T)>) -> Self {
-        // These tests come first, because later they would have to wait for the slowest other test.
-        queued.sort_by_key(|(share, _)| *share != Share::WholeMachine);
-        Self {
-            cores,
-            queued,
-            running: Vec::new(),
-        }
-    }
-
-    /// Returns a test whose share is free, and takes that share.
-    pub(crate) fn start_next(&mut self) -> Option<(Share, T)> {
-        let is_exclusive_next = self.queued.first()?.0 == Share::WholeMachine;
-        let candidates = if is_exclusive_next { 1 } else { usize::MAX };
-        let mut shares = self.queued.iter().take(candidates).map(|(share, _)| *share);
-        let at = shares.position(|share| self.is_free(share))?;
-        let next = self.queued.remove(at);
-        self.running.push(next.0);
-        Some(next)
-    }
-
-    /// Frees the share of a test that has ended.
-    pub(crate) fn finish(&mut self, share: Share) {
-        let at = self.running.iter().position(|it| *it == share);
-        self.running.swap_remove(at.expect("the test was started"));
-    }
-
-    pub(crate) fn is_idle(&self) -> bool {
-        self.running.is_empty()
-    }
-
-    fn is_free(&self, share: Share) -> bool {
-        let taken = self.running.iter().filter(|it| **it == share).count();
-        match share {
-            _ if self.running.contains(&Share::WholeMachine) => false,
-            Share::None => taken < self.cores * WAITING_TESTS_PER_CORE,
-            Share::OneCore => taken < self.cores,
-            Share::WholeMachine => self.is_idle(),
-        }
-    }
+/// With `has_kafka`, any test may start virtual machines of Apache Kafka, and so needs a core.
+pub(crate) fn phases(jobs: &[Job], cores: usize, has_kafka: bool) -> [Phase<'_>; 3] {
+    // Neighbours in the sources tend to be equally heavy. The order of a checksum mixes the tests
+    // that compute with those that wait, and is the same in every run.
+    let mut jobs = Vec::from_iter(jobs);
+    jobs.sort_by_key(|job| checksum(job.name.as_bytes()));
+    let (alone, jobs): (Vec<_>, Vec<_>) = jobs.into_iter().partition(|job| job.is_alone);
+    let needs_a_core = |job: &&Job| has_kafka || job.tier == Tier::Release;
+    let (heavy, light) = jobs.into_iter().partition(needs_a_core);
+    let phase = |jobs, at_once| Phase { jobs, at_once };
+    [
+        phase(alone, 1),
+        phase(heavy, cores),
+        phase(light, cores * TESTS_PER_CORE),
+    ]
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::programs::Test;
 
-    fn start_all(schedule: &mut Schedule<usize>) -> Vec<usize> {
-        let started = std::iter::from_fn(|| schedule.start_next());
-        started.map(|(_, number)| number).collect()
-    }
-
-    fn numbered(cores: usize, shares: &[Share]) -> Schedule<usize> {
-        Schedule::new(cores, shares.iter().copied().zip(0..).collect())
+    /// Returns the phases on two cores: the paths of their tests, and how many run at once.
+    fn planned(paths: &[&str], has_kafka: bool) -> Vec<String> {
+        let jobs = Vec::from_iter(paths.iter().map(|path| Job::new(Test::at(path))));
+        let phases = phases(&jobs, 2, has_kafka).into_iter();
+        let describe = |phase: Phase<'_>| {
+            let paths = Vec::from_iter(phase.jobs.iter().map(|job| job.test.path.as_str()));
+            format!("{} of {}", phase.at_once, paths.join(", "))
+        };
+        phases
+            .filter(|it| !it.jobs.is_empty())
+            .map(describe)
+            .collect()
     }
 
     #[test]
-    fn waiting_tests_run_beside_one_test_for_each_core() {
-        let mut schedule = numbered(2, &[&[Share::OneCore; 3][..], &[Share::None; 5]].concat());
-        assert_eq!(start_all(&mut schedule), [0, 1, 3, 4, 5, 6]);
-        schedule.finish(Share::None);
-        assert_eq!(start_all(&mut schedule), [7]);
-        schedule.finish(Share::OneCore);
-        assert_eq!(start_all(&mut schedule), [2]);
+    fn tests_share_a_core_except_in_the_release_tier_and_with_kafka() {
+        assert_eq!(planned(&["second::a"], false), ["6 of second::a"]);
+        assert_eq!(planned(&["second::a"], true), ["2 of second::a"]);
+        assert_eq!(planned(&["release::a"], false), ["2 of release::a"]);
     }
 
     #[test]
     fn no_test_runs_beside_one_that_needs_the_whole_machine() {
-        let whole = Share::WholeMachine;
-        let mut schedule = numbered(2, &[Share::None, whole, Share::OneCore, whole]);
-        for expected in [1, 3] {
-            assert_eq!(start_all(&mut schedule), [expected]);
-            schedule.finish(whole);
-        }
-        assert_eq!(start_all(&mut schedule), [0, 2]);
+        let phases = planned(&["a", "release_alone::b"], false);
+        assert_eq!(phases, ["1 of release_alone::b", "6 of a"]);
     }
 }

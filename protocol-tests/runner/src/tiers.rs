@@ -1,8 +1,17 @@
-//! Reads `tiers.txt`, which gives each test its tier, its share of the machine and its turn, and
-//! selects the tests of a run.
+//! Derives the tier of each test from its place, and selects the tests of a run.
 
 use super::programs::Test;
-use super::schedule::Share;
+
+/// The module of the tests of the release tier beside which no other test may run.
+const ALONE: &str = "release_alone";
+
+/// The modules that put their tests into a later tier. The innermost one applies.
+const TIER_MODULES: [(&str, Tier); 4] = [
+    ("second", Tier::Second),
+    ("later_tiers", Tier::Second),
+    ("release", Tier::Release),
+    (ALONE, Tier::Release),
+];
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Tier {
@@ -28,45 +37,44 @@ impl Tier {
     }
 }
 
-/// A test with the values of its row.
+/// A test with all that follows from its place.
 #[derive(Clone, Debug)]
 pub(crate) struct Job {
     pub(crate) test: Test,
+    /// The program and the path without the modules of tiers, such as `protocol::groups::a::b`. So
+    /// a test keeps its name when it moves to another tier.
+    pub(crate) name: String,
     pub(crate) tier: Tier,
-    pub(crate) share: Share,
+    /// Whether the test measures time, so that no other test may run beside it.
+    pub(crate) is_alone: bool,
 }
 
-struct Row {
-    tier: Tier,
-    share: Share,
-    path: String,
-}
-
-/// Returns the tests in the order of their rows. Fails for a test without a row, and for a row
-/// without a test unless its program was not built.
-pub(crate) fn assign(table: &str, tests: Vec<Test>) -> Result<Vec<Job>, String> {
-    let rows = parse(table)?;
-    let mut placed = Vec::new();
-    for test in tests {
-        let matching = (0..rows.len()).filter(|at| is_within(&test.name, &rows[*at].path));
-        let Some(at) = matching.max_by_key(|at| rows[*at].path.len()) else {
-            return Err(format!("{} is in no tier", test.name));
-        };
-        placed.push((at, test));
-    }
-    for (at, row) in rows.iter().enumerate() {
-        let program = row.path.split("::").next().unwrap_or_default();
-        let is_built = placed.iter().any(|it| is_within(&it.1.name, program));
-        if is_built && placed.iter().all(|it| it.0 != at) {
-            return Err(format!("the row {} applies to no test", row.path));
+impl Job {
+    pub(crate) fn new(test: Test) -> Self {
+        let mut name = test.program.clone();
+        let mut tier = test.lowest_tier;
+        let mut is_alone = false;
+        for part in test.path.split("::") {
+            if let Some((module, its_tier)) = TIER_MODULES.iter().find(|it| it.0 == part) {
+                tier = *its_tier;
+                is_alone = *module == ALONE;
+            } else {
+                name = format!("{name}::{part}");
+            }
+        }
+        Self {
+            test,
+            name,
+            tier,
+            is_alone,
         }
     }
-    placed.sort_by_key(|(at, _)| *at);
-    let job = |(at, test): (usize, Test)| {
-        let Row { tier, share, .. } = rows[at];
-        Job { test, tier, share }
-    };
-    Ok(placed.into_iter().map(job).collect())
+
+    /// A word with `::` may also be a part of the path that cargo prints, with the modules of tiers.
+    fn matches(&self, word: &str) -> bool {
+        let place = format!("{}::{}", self.test.program, self.test.path);
+        self.name.contains(word) || word.contains("::") && place.contains(word)
+    }
 }
 
 /// Returns the tests of these tiers, or those of them whose names contain one of the words. A word
@@ -79,7 +87,7 @@ pub(crate) fn select<'a>(
     let is_in_tiers = |job: &Job| tiers.contains(&job.tier);
     let mut of_other_tiers = Vec::new();
     for word in words {
-        let mut matching = jobs.iter().filter(|it| it.test.name.contains(word));
+        let mut matching = jobs.iter().filter(|it| it.matches(word));
         if matching.clone().next().is_none() {
             return Err(format!("the name of no test contains {word}"));
         }
@@ -88,88 +96,54 @@ pub(crate) fn select<'a>(
         }
     }
     let is_selected = |job: &&Job| {
-        let has_any = |words: &[&str]| words.iter().any(|word| job.test.name.contains(word));
+        let has_any = |words: &[&str]| words.iter().any(|word| job.matches(word));
         is_in_tiers(job) && (words.is_empty() || has_any(words)) || has_any(&of_other_tiers)
     };
     Ok(jobs.iter().filter(is_selected).collect())
-}
-
-fn parse(table: &str) -> Result<Vec<Row>, String> {
-    let mut rows = Vec::new();
-    let mut module = "";
-    for line in table.lines() {
-        let words = line.split_whitespace().take_while(|it| *it != "#");
-        let (tier, share, name) = match words.collect::<Vec<_>>()[..] {
-            [] => continue,
-            [tier, share, name] => (Tier::parse(tier)?, Share::parse(share)?, name),
-            _ => return Err(format!("a row has a tier, a share and a name: {line}")),
-        };
-        let path = if name.starts_with("::") {
-            format!("{module}{name}")
-        } else {
-            module = name;
-            name.to_owned()
-        };
-        rows.push(Row { tier, share, path });
-    }
-    Ok(rows)
-}
-
-fn is_within(name: &str, path: &str) -> bool {
-    let rest = name.strip_prefix(path);
-    rest.is_some_and(|rest| rest.is_empty() || rest.starts_with("::"))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    const TABLE: &str = "# A note.\n\nsecond waits p::b\nfirst core p::a\n\
-                         release alone ::slow # why\nfirst core unit\n";
-    const NAMES: [&str; 3] = ["p::a::slow", "p::a::slowly", "p::b::x"];
-
-    fn assigned(table: &str, names: &[&str]) -> Result<Vec<Job>, String> {
-        assign(table, names.iter().copied().map(Test::named).collect())
+    fn job(path: &str) -> Job {
+        Job::new(Test::at(path))
     }
 
     #[test]
-    fn the_longest_row_applies_and_tests_start_in_the_order_of_rows() {
-        let jobs = assigned(TABLE, &NAMES).unwrap();
-        let rows = jobs.iter().map(|it| (&*it.test.name, it.tier, it.share));
-        let expected = [
-            ("p::b::x", Tier::Second, Share::None),
-            ("p::a::slowly", Tier::First, Share::OneCore),
-            ("p::a::slow", Tier::Release, Share::WholeMachine),
-        ];
-        assert_eq!(rows.collect::<Vec<_>>(), expected);
-    }
-
-    #[test]
-    fn a_test_in_no_tier_is_an_error() {
-        let error = assigned(TABLE, &["p::ab::x"]).unwrap_err();
-        assert_eq!(error, "p::ab::x is in no tier");
-    }
-
-    #[test]
-    fn an_unused_repeated_or_malformed_row_is_an_error() {
-        for (row, error) in [
-            ("first core p::c", "the row p::c applies to no test"),
-            ("first core p::b", "the row p::b applies to no test"),
-            ("third core p::b::x", "third is no tier"),
-            ("first half p::b::x", "half is no share"),
-            ("first p", "a row has a tier, a share and a name: first p"),
+    fn the_innermost_module_of_a_tier_applies_and_is_not_part_of_the_name() {
+        for (path, tier, is_alone) in [
+            ("a::b", Tier::First, false),
+            ("second::a::b", Tier::Second, false),
+            ("later_tiers::a::b", Tier::Second, false),
+            ("second::a::release::b", Tier::Release, false),
+            ("release::a::release_alone::b", Tier::Release, true),
         ] {
-            let table = format!("{TABLE}{row}");
-            assert_eq!(assigned(&table, &NAMES).unwrap_err(), error);
+            let job = job(path);
+            assert_eq!(job.name, "p::a::b");
+            assert_eq!((job.tier, job.is_alone), (tier, is_alone), "{path}");
         }
     }
 
     #[test]
+    fn a_module_whose_name_only_contains_a_tier_has_no_effect() {
+        assert_eq!(job("a_second_cluster::released").tier, Tier::First);
+    }
+
+    #[test]
+    fn a_path_selects_with_and_without_the_modules_of_tiers() {
+        let job = job("a::second::b");
+        assert!(job.matches("p::a::b"));
+        assert!(job.matches("p::a::second::b"));
+        assert!(!job.matches("second"));
+    }
+
+    #[test]
     fn a_word_selects_in_other_tiers_only_if_the_given_ones_have_no_match() {
-        let jobs = assigned(TABLE, &NAMES).unwrap();
+        let jobs = ["a::release::slow", "a::slowly", "second::b::x"].map(job);
         let names = |words| {
             let selected = select(&jobs, &[Tier::First], words).unwrap();
-            Vec::from_iter(selected.iter().map(|it| it.test.name.as_str()))
+            Vec::from_iter(selected.iter().map(|it| it.name.as_str()))
         };
         assert_eq!(names(&[]), ["p::a::slowly"]);
         assert_eq!(names(&["slow"]), ["p::a::slowly"]);

@@ -1,5 +1,15 @@
 //! The protocol tests, by subject. They form one program, because each further one is compiled and
 //! linked on its own.
+//!
+//! A test is in the first tier unless its path has a module named `second`, `release` or
+//! `release_alone`. Those modules need the feature `later-tiers`; see `protocol-tests/README.md`.
+
+#![allow(
+    clippy::disallowed_methods,
+    clippy::unwrap_used,
+    clippy::wildcard_enum_match_arm,
+    reason = "these rules of the root package are for the broker, and a test acts as its client"
+)]
 
 mod administration;
 mod clients;

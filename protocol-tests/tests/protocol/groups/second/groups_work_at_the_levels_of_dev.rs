@@ -19,7 +19,7 @@ fn requests_of_groups_get_the_same_responses() {
 #[test]
 fn stock_clients_drop_their_patterns() {
     skip_unless_barnabas!();
-    repeat_at_dev_levels(&["groups::members_drop_their_patterns::"]);
+    repeat_at_dev_levels(&["::members_drop_their_patterns::"]);
 }
 
 mod release {
@@ -28,6 +28,6 @@ mod release {
     #[test]
     fn stock_clients_read_every_record() {
         skip_unless_barnabas!();
-        repeat_at_dev_levels(&["groups::groups_read_every_record::"]);
+        repeat_at_dev_levels(&["::groups_read_every_record::"]);
     }
 }

@@ -107,7 +107,7 @@ fn in_the_readme() {
     let Some(reader) = Reader::new() else { return };
     let steps = Page::read("../README.md").steps();
     let (start, test) = steps[0].commands.split_once('\n').unwrap();
-    assert!(test.starts_with("scripts/test "));
+    assert!(test.starts_with("cargo test "));
     // The binary under test stands for the build, which takes minutes.
     reader.put_binary("target/release");
     let start = start.replace("cargo run --release ", "target/release/barnabas ");

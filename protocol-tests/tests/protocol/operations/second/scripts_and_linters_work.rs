@@ -33,9 +33,9 @@ esac
 const TEST_PROGRAM: &str = r#"#!/bin/sh
 case $1$2 in
   --list)
-    printf '%s: test\n' a::passes b::fails b::exits b::skips c::upgrades::pass \
-      c::requests_stay_within_their_cost_limits c::killed_nodes_lose_no_record \
-      c::mutated_requests_do_no_harm::mutated
+    printf '%s: test\n' a::passes second::b::fails second::b::exits second::b::skips \
+      c::release::upgrades::pass c::release::requests_stay_within_their_cost_limits \
+      c::release::killed_nodes_lose_no_record c::release::mutated_requests_do_no_harm::mutated
     exit ;;
   *fails) echo 'the cause'; exit 101 ;;
   *exits) exit 0 ;;
@@ -44,8 +44,6 @@ esac
 echo "note: $2 has $BARNABAS_BIN${PROTOCOL_TESTS_PAUSES:+ and pauses}"
 echo 'test result: ok. 1 passed; 0 failed'
 "#;
-
-const TIERS: &str = "first core protocol::a\nsecond core protocol::b\nrelease core protocol::c\n";
 
 struct ScriptsCopy {
     directory: TempDir,
@@ -69,7 +67,6 @@ impl ScriptsCopy {
         copy.write_executable("bin/docker", "#!/bin/sh\n");
         copy.write_executable("release/barnabas", "");
         copy.write_executable("program", TEST_PROGRAM);
-        copy.write_executable("protocol-tests/tiers.txt", TIERS);
         let root = copy.directory.path();
         let runner = json!({"executable": built_program("run-tests")});
         let program = json!({
@@ -189,6 +186,18 @@ fn scripts_accept_their_documented_options() {
         ("test a -- --show-output", 1, "\n1 passed, 1 failed"),
         ("test --bin barnabas", 0, "fast --lib --bin barnabas"),
         ("test --list", 0, "passes\nsecond protocol::b::exits\n"),
+        ("test --list b::skips", 0, "second protocol::b::skips\n"),
+        (
+            "test --list second::b::skips",
+            0,
+            "second protocol::b::skips\n",
+        ),
+        ("test protocol b::skips --", 0, " -- second::b::skips\n"),
+        (
+            "test -- --nocapture",
+            0,
+            "test --workspace --exclude benchmarks",
+        ),
         ("test third", 2, "is no tier"),
         ("test --repeat=2 passes", 0, "\n2 passed, 0 failed"),
         ("test --repeat a", 2, "needs a number"),
@@ -230,7 +239,7 @@ fn the_test_script_counts_passed_failed_and_skipped_tests() {
         ("test --repeat 3 passes", 0, "\n3 passed, 0 failed\n"),
         ("test quick", 1, "\n1 passed, 1 failed\n"),
         ("test all", 1, "\n7 passed, 3 failed, 1 skipped\n"),
-        ("../.ci/run", 1, "\n7 passed, 4 failed\n"),
+        ("../.ci/run", 1, "\n9 passed, 4 failed\n"),
     ] {
         let output = copy.run(line);
         let all = output.all_text();
@@ -259,7 +268,7 @@ fn ci_keeps_dependencies_if_its_cache_is_free_and_writable() {
             assert_eq!(output.contains(words), is_cached, "{arguments}: {output}");
         }
         let (_, summary) = output.rsplit_once("the time of each step").unwrap();
-        for words in ["s  the first tier", "s  the second tier", "\n8 passed"] {
+        for words in ["s  the first tier", "s  the second tier", "\n10 passed"] {
             assert!(summary.contains(words), "{arguments}: {output}");
         }
     }
@@ -297,8 +306,6 @@ fn the_shipped_binary_gets_tests_of_every_tier() {
         this.display()
     );
     copy.write_executable("program", &program);
-    let tiers = fs::read_to_string(tests_dir().join("tiers.txt")).unwrap();
-    copy.write_executable("protocol-tests/tiers.txt", &tiers);
     copy.write_executable("scripts/static-binary", "#!/bin/sh\necho dist/barnabas\n");
     let output = copy.run("test release shipped").expect_success().text();
     for name in ["links_resolve", "survive_kills", "a_container_with_64_mb"] {
