@@ -84,7 +84,8 @@ impl Signals {
 }
 
 #[cfg(test)]
-mod tests {
+#[cfg(feature = "later-tiers")]
+mod second {
     use std::process::Command;
 
     use super::*;

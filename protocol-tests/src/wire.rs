@@ -174,6 +174,7 @@ impl Connection {
     }
 
     /// Returns the socket, for a caller that sends its own frames.
+    #[cfg(feature = "later-tiers")]
     pub(crate) fn into_stream(self) -> TcpStream {
         self.stream
     }
