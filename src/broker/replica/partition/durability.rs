@@ -215,6 +215,11 @@ impl Partition {
         &self,
         begin: impl FnOnce(&mut Log) -> Result<Flush, Fault>,
     ) -> Result<(), PartitionFault> {
+        // The kernel reports a failed write to only one sync of a file. If two flushes overlapped,
+        // the other one would succeed and acknowledge the lost records. So each flush waits until
+        // its predecessor has stored its outcome. That costs little, because it would have to sync
+        // the same records anyway.
+        let syncing = self.durability.sync_lock.lock();
         if self.is_offline() || self.durability.has_failed.load(Ordering::Acquire) {
             // After a failed sync, the next one can succeed although data was lost.
             return Err(PartitionFault::Offline);
@@ -240,6 +245,7 @@ impl Partition {
                 Err(fault)
             }
         });
+        drop(syncing);
         match flushed {
             Ok(()) => {
                 // With `flush.messages`, the high watermark may have been waiting for this flush.
@@ -314,6 +320,25 @@ mod tests {
             Err(PartitionFault::Offline)
         ));
         assert_eq!(partition.with_log(|log| log.recovery_point()), 1);
+    }
+
+    #[tokio::test]
+    async fn a_flush_that_begins_during_a_failing_one_fails_too() {
+        let dir = TempDir::new();
+        let partition = leader(&dir, LogConfig::default());
+        append(&partition).await;
+        let durability = &partition.durability;
+        let second = std::thread::scope(|scope| {
+            let first = durability.sync_lock.lock();
+            let second = scope.spawn(|| partition.flush_now());
+            // A flush that did not wait would finish in this time.
+            clock::block_thread(duration_from_ms(100));
+            durability.has_failed.store(true, Ordering::Release);
+            drop(first);
+            second.join().unwrap()
+        });
+        assert!(matches!(second, Err(PartitionFault::Offline)));
+        assert_eq!(partition.with_log(|log| log.recovery_point()), 0);
     }
 
     #[tokio::test]

@@ -87,6 +87,8 @@ pub(crate) struct Durability {
     pub(super) has_failed: AtomicBool,
     /// Held while a flush for waiting requests is running.
     pub(super) flush_lock: tokio::sync::Mutex<()>,
+    /// Held by the thread that syncs, for flushes of every kind. It is taken before the log's lock.
+    pub(super) sync_lock: Mutex<()>,
     pub(super) flushed: Notify,
 }
 
