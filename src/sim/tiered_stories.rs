@@ -31,7 +31,7 @@ const OPTIONS: &str = "
 const ROUND: Duration = Duration::from_millis(300);
 const STORY_TIMEOUT: Duration = Duration::from_secs(600);
 
-/// The half of rule 1 that asks for synced records. A committed record can still be lost, if all its
+/// Only synced records are uploaded. A committed record can still be lost, if all its
 /// replicas lose power, and its offset is then used again. The leader epochs would hide a copy of it
 /// from consumers, but the store would have two finished copies with other records at one offset.
 #[test]

@@ -186,7 +186,7 @@ fn followers(topic: &TieredTopic) -> Vec<i32> {
     sim::shuffled(replicas.filter(|it| *it != partition.leader.0))
 }
 
-/// The leader of the list learns of a topic only after its first copies (rule 5).
+/// The leader of the list learns of a topic only after its first copies.
 async fn create_unknown_topic(world: &Rc<World>) -> TieredTopic {
     let late = list_leader(world);
     let mut replicas = sim::shuffled(world.cluster.brokers());
@@ -209,7 +209,7 @@ async fn create_unknown_topic(world: &Rc<World>) -> TieredTopic {
     topic
 }
 
-/// A leader learns of a lower retention, but not that it is raised again under a successor (rule 3).
+/// A leader learns of a lower retention, but not that it is raised again under a successor.
 async fn depose_leader(topic: &TieredTopic) {
     let world = &topic.world;
     let id = topic.partition().leader.0;
@@ -235,7 +235,7 @@ async fn depose_leader(topic: &TieredTopic) {
     topic.await_raised_retention().await;
 }
 
-/// A leader closes segments that no follower gets, and is replaced (rule 1).
+/// A leader closes segments that no follower gets, and is replaced.
 async fn strand_records(topic: &TieredTopic) {
     let world = &topic.world;
     // The leader of the list could record no copy, and the active controller would keep its session.
@@ -296,7 +296,7 @@ async fn elect_stale_replica(topic: &TieredTopic) {
     sleep_ms(0..=1500).await;
 }
 
-/// A leader does not learn that its copy has finished, and gives that copy up (rule 4).
+/// A leader does not learn that its copy has finished, and gives that copy up.
 async fn lose_acknowledgement(topic: &TieredTopic) {
     let world = &topic.world;
     let mut replicas = Vec::from_iter(topic.partition().replicas.iter().map(|it| it.0));
@@ -328,7 +328,7 @@ async fn lose_acknowledgement(topic: &TieredTopic) {
     follower.resume();
 }
 
-/// For a while the store belongs to another cluster, and must not change (rule 6).
+/// For a while the store belongs to another cluster, and must not change.
 async fn change_owner(topic: &TieredTopic) {
     let store = &topic.world.store;
     let other = r#"{"cluster_id":"another","store_id":"YW5vdGhlci1jbHVzdGVyIQ"}"#;
