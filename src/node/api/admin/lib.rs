@@ -1,4 +1,4 @@
-//! The handlers with which operators manage topics, partitions and options.
+//! The handlers with which operators manage topics, partitions, options and access.
 //!
 //! - `table`: these APIs with their versions, listeners and handlers.
 //! - `topics`: creates and deletes topics, and adds partitions.

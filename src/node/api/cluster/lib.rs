@@ -1,4 +1,4 @@
-//! The handlers that describe the cluster, and those with which its nodes work together.
+//! The handlers with which nodes work together, and those that describe the quorum and the APIs.
 //!
 //! - `table`: these APIs with their versions, listeners and handlers.
 //! - `quorum`: describes the quorum, updates features and unregisters brokers.

@@ -1,4 +1,4 @@
-//! The handlers that write and read the records of partitions.
+//! The path of a record: the handlers that write and read records, and that lead clients to them.
 //!
 //! - `table`: these APIs with their versions, listeners and handlers.
 //! - `produce`: Produce.
