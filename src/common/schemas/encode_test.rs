@@ -25,7 +25,7 @@ fn schema(format: Format, text: &str) -> Schema {
 fn written(schema: &Schema, json: &str) -> String {
     let encoded = schema.encode(&json.replace('\'', "\""), None);
     encoded
-        .map_or_else(|why| why.0, |it| schema.decode(&it).unwrap())
+        .map_or_else(|why| why.to_string(), |it| schema.decode(&it).unwrap())
         .replace('"', "'")
 }
 

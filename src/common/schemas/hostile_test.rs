@@ -161,7 +161,7 @@ fn excesses_are_refused() {
         // Empty messages in base64.
         (Protobuf, "IgAiACIA".repeat(100_000), "too complex"),
     ] {
-        let refusal = register(format, &text, &text).unwrap_err().0;
+        let refusal = register(format, &text, &text).unwrap_err().to_string();
         assert!(refusal.contains(why), "{refusal} for {}", &text[..60]);
     }
 }
@@ -176,7 +176,7 @@ fn a_costly_comparison_ends() {
     assert!(
         register(Json, &choices(0), &choices(9000))
             .unwrap_err()
-            .0
+            .to_string()
             .contains("too complex")
     );
 }
@@ -197,7 +197,7 @@ fn a_small_record_cannot_become_a_huge_text() {
         nulls
             .decode(b"\xfe\xff\xff\xff\xff\x7f")
             .unwrap_err()
-            .0
+            .to_string()
             .contains("too large")
     );
     let endless = parse(
@@ -219,7 +219,12 @@ fn a_small_record_cannot_become_a_huge_text() {
     let decoded = parse(Protobuf, any, &[])
         .unwrap()
         .decode(&[&[0], &data[..]].concat());
-    assert!(decoded.unwrap_err().0.contains("nested too deeply"));
+    assert!(
+        decoded
+            .unwrap_err()
+            .to_string()
+            .contains("nested too deeply")
+    );
 }
 
 /// Whatever is accepted must be accepted again after printing, which `register` asserts.

@@ -36,7 +36,7 @@ pub enum JsonError {
 
 impl From<JsonError> for Invalid {
     fn from(error: JsonError) -> Self {
-        Self(error.to_string())
+        Self::Other(error.to_string())
     }
 }
 
@@ -315,7 +315,7 @@ impl<'a> Parser<'a> {
 
     fn value(&mut self, depth: usize) -> Result<Json, JsonError> {
         if self.values_left == 0 {
-            return Err(Invalid(format!("it has more than {PARTS_MAX} values")).into());
+            return Err(Invalid::Other(format!("it has more than {PARTS_MAX} values")).into());
         }
         self.values_left -= 1;
         match self.next_token() {
@@ -460,7 +460,7 @@ mod tests {
 
     #[test]
     fn a_mistake_has_its_position() {
-        let why = Json::parse("{\n  \"a\": 1,\n}").unwrap_err().0;
+        let why = Json::parse("{\n  \"a\": 1,\n}").unwrap_err().to_string();
         assert_eq!(
             why,
             "it is not JSON: a key in double quotes is expected at line 3, column 1"

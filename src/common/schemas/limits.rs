@@ -13,11 +13,17 @@ const QUOTE_CHARS_MAX: usize = 200;
 
 /// Why a schema or a record is refused, as a clause.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("{0}")]
-pub struct Invalid(pub String);
+pub enum Invalid {
+    /// A Protobuf schema imports this file, which it does not have as a reference.
+    #[error("the import {0} is not among the references")]
+    MissingImport(String),
+    /// No caller distinguishes the other reasons.
+    #[error("{0}")]
+    Other(String),
+}
 
 pub(crate) fn invalid<T>(why: impl Into<String>) -> Result<T, Invalid> {
-    Err(Invalid(why.into()))
+    Err(Invalid::Other(why.into()))
 }
 
 /// The steps that are left for one request. A step is about one comparison or 8 bytes of memory.
@@ -40,7 +46,7 @@ impl Budget {
         let left = self.0.get().checked_sub(steps);
         self.0.set(left.unwrap_or(0));
         left.map(drop)
-            .ok_or_else(|| Invalid("it is too complex to be checked".to_owned()))
+            .ok_or_else(|| Invalid::Other("it is too complex to be checked".to_owned()))
     }
 
     pub(crate) fn spend_on(&self, text: &str) -> Result<(), Invalid> {

@@ -68,7 +68,7 @@ impl From<Invalid> for Mismatch {
 impl From<Mismatch> for Invalid {
     fn from(Mismatch { path, why, .. }: Mismatch) -> Self {
         let path = String::from_iter(path.into_iter().rev());
-        Self(match path.strip_prefix('.') {
+        Self::Other(match path.strip_prefix('.') {
             Some(field) => format!("the field {field} {why}"),
             None if path.is_empty() => format!("it {why}"),
             None => format!("the item {path} {why}"),

@@ -91,5 +91,5 @@ fn parse(root: &Json, imports: &[(String, Json)]) -> Result<Schema, String> {
         Age::Stored,
         &Budget::new(),
     );
-    parsed.map_err(|why| why.0)
+    parsed.map_err(|why| why.to_string())
 }

@@ -10,7 +10,6 @@ use crate::subjects::annotations::Annotations;
 use crate::subjects::content::{ANNOTATION_KEYS, Content, Printed, Reference};
 use barnabas_schemas::json::Json;
 use barnabas_schemas::limits::{Budget, Invalid, shortened};
-use barnabas_schemas::protobuf::MISSING_IMPORT;
 use barnabas_schemas::schema::{Age, Format, Schema};
 use barnabas_security::acl::Operation;
 
@@ -122,7 +121,7 @@ impl Draft {
         let is_importable = is_import
             && self.format == Format::Protobuf
             && self.text.contains('{')
-            && !why.0.ends_with(MISSING_IMPORT)
+            && !matches!(why, Invalid::MissingImport(_))
             && stored::imports(call.state, &self.references).is_ok();
         Parsed {
             schema: Err(self.refusal(why)),
@@ -156,7 +155,7 @@ impl Draft {
             match parse(&self.text, if is_strict { Age::New } else { Age::Stored }) {
                 Ok(schema) => (schema, None),
                 Err(why) if is_strict => {
-                    let why = Invalid(format!("{why}; {WAY_OUT}"));
+                    let why = Invalid::Other(format!("{why}; {WAY_OUT}"));
                     (parse(&self.text, Age::Stored)?, Some(why))
                 }
                 Err(why) => return Err(why),

@@ -33,7 +33,7 @@ pub(super) fn imports<'a>(
             continue;
         }
         if names.len() > IMPORTS_MAX {
-            return Err(Invalid(format!(
+            return Err(Invalid::Other(format!(
                 "it has more than {IMPORTS_MAX} references"
             )));
         }
@@ -54,7 +54,7 @@ pub(super) fn missing(subject: &str, version: i32) -> Invalid {
         -1 => "latest".to_owned(),
         number => number.to_string(),
     };
-    Invalid(format!(
+    Invalid::Other(format!(
         "No schema reference found for subject \"{}\" and version {version}",
         shortened(subject)
     ))
@@ -62,7 +62,7 @@ pub(super) fn missing(subject: &str, version: i32) -> Invalid {
 
 pub(super) fn parse(state: &State, content: &Content, budget: &Budget) -> Result<Schema, Invalid> {
     let unknown = || {
-        Invalid(format!(
+        Invalid::Other(format!(
             "its type {} is unknown",
             shortened(&content.type_name)
         ))

@@ -28,7 +28,7 @@ fn a_reference_is_printed_as_its_name_and_equals_the_written_out_schema() {
     assert_ne!(written_out.canonical(), text);
     assert_eq!(written_out.essence(&budget), referring.essence(&budget));
     assert_eq!(
-        parse(Avro, &text, &[]).err().unwrap().0,
+        parse(Avro, &text, &[]).err().unwrap().to_string(),
         "the type shop.Address is not defined"
     );
 }

@@ -42,7 +42,7 @@ struct Decoder<'a> {
 }
 
 fn too_short() -> Invalid {
-    Invalid("it ends in the middle of a value".to_owned())
+    Invalid::Other("it ends in the middle of a value".to_owned())
 }
 
 impl<'a> Decoder<'a> {

@@ -39,7 +39,8 @@ pub(crate) fn parse(
         budget,
     };
     for Import { name, text } in imports {
-        let in_import = |why| Invalid(format!("in the reference {}, {why}", shortened(name)));
+        let in_import =
+            |why| Invalid::Other(format!("in the reference {}, {why}", shortened(name)));
         let root = parser.document(text).map_err(in_import)?;
         parser.avro.imported.push(root);
     }
@@ -420,7 +421,7 @@ fn primitive(name: &str) -> Option<Kind> {
 }
 
 fn mistake(json: &Json, what: &str) -> Invalid {
-    Invalid(format!("{what} in {}", shortened(&json.to_string())))
+    Invalid::Other(format!("{what} in {}", shortened(&json.to_string())))
 }
 
 fn member<'a>(json: &'a Json, key: &str) -> Result<&'a Json, Invalid> {

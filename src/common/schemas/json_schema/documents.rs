@@ -43,7 +43,8 @@ impl<'a> Documents<'a> {
             places: HashMap::new(),
             budget,
         };
-        let nowhere = Url::parse("schema://registry/").map_err(|why| Invalid(why.to_string()))?;
+        let nowhere =
+            Url::parse("schema://registry/").map_err(|why| Invalid::Other(why.to_string()))?;
         let root = this.add(root, nowhere, Draft::Seven)?;
         for (name, json) in imports {
             let address = this.join(&root.base, name)?;

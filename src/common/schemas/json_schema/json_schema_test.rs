@@ -84,7 +84,7 @@ fn mistakes_are_named() {
             "must be an object or a boolean",
         ),
     ] {
-        let refusal = parse(Json, text, &[]).err().unwrap().0;
+        let refusal = parse(Json, text, &[]).err().unwrap().to_string();
         assert!(refusal.contains(why), "{refusal}");
     }
 }

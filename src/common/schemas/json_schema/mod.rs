@@ -27,7 +27,7 @@ use crate::limits::Invalid;
 /// The data is JSON already. It only has to fit in one line.
 pub(crate) fn decode(data: &[u8]) -> Result<String, Invalid> {
     serde_json::from_slice::<serde::de::IgnoredAny>(data)
-        .map_err(|why| Invalid(format!("it is not JSON: {why}")))?;
+        .map_err(|why| Invalid::Other(format!("it is not JSON: {why}")))?;
     let text = String::from_utf8_lossy(data);
     Ok(text.split(['\n', '\r']).map(str::trim_ascii).collect())
 }

@@ -51,7 +51,8 @@ pub(crate) fn parse(
     let read = |text: &str| budget.spend_on(text).and_then(|()| Json::parse(text));
     let source = read(text)?;
     let imports = imports.iter().map(|Import { name, text }| {
-        let in_import = |why| Invalid(format!("in the reference {}, {why}", shortened(name)));
+        let in_import =
+            |why| Invalid::Other(format!("in the reference {}, {why}", shortened(name)));
         Ok(((*name).to_owned(), read(text).map_err(in_import)?))
     });
     let imports = imports.collect::<Result<Vec<_>, Invalid>>()?;
@@ -361,7 +362,7 @@ fn typed<'a, T>(
         return Ok(None);
     };
     let wrong = || {
-        Invalid(format!(
+        Invalid::Other(format!(
             "{key} must be {expected}, not {}",
             shortened(&value.to_string())
         ))

@@ -78,7 +78,7 @@ impl<'a> Validator<'a> {
         {
             self.budget.spend_on(target)?;
             let missing = || {
-                Invalid(format!(
+                Invalid::Other(format!(
                     "the $ref {} is not among the references",
                     shortened(target)
                 ))
@@ -360,7 +360,7 @@ impl<'a> Validator<'a> {
                 .into_iter()
                 .find_map(build);
             let built = built.ok_or_else(|| {
-                Invalid(format!(
+                Invalid::Other(format!(
                     "the pattern {} is not supported",
                     shortened(pattern)
                 ))

@@ -32,7 +32,7 @@ pub(super) fn decode(
         return Ok(None);
     };
     if !matches!(file.syntax(), "" | "proto2" | "proto3" | "editions") {
-        return Err(Invalid(format!(
+        return Err(Invalid::Other(format!(
             "the syntax {} is not supported",
             shortened(file.syntax())
         )));
@@ -68,8 +68,8 @@ pub(super) fn as_written(
     }
     let descriptor = pool
         .get_message_by_name(NAME)
-        .ok_or_else(|| Invalid(format!("{NAME} is missing")))?;
-    let undecodable = |why: prost::DecodeError| Invalid(shortened(&why.to_string()));
+        .ok_or_else(|| Invalid::Other(format!("{NAME} is missing")))?;
+    let undecodable = |why: prost::DecodeError| Invalid::Other(shortened(&why.to_string()));
     let mut file = DynamicMessage::decode(descriptor, bytes).map_err(undecodable)?;
     file.clear_field_by_name("source_code_info");
     uninterpret_within(&mut file);

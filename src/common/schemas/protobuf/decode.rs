@@ -32,7 +32,7 @@ pub(crate) fn decode(
         let mut serializer = serde_json::Serializer::with_formatter(&mut out, Depth(0));
         let options = SerializeOptions::new().skip_default_fields(false);
         let written = message.serialize_with_options(&mut serializer, &options);
-        written.map_err(|why| Invalid(shortened(&why.to_string())))?;
+        written.map_err(|why| Invalid::Other(shortened(&why.to_string())))?;
         Ok((
             String::from_utf8_lossy(&out.0).into_owned(),
             message.descriptor().full_name().to_owned(),
@@ -54,7 +54,8 @@ fn read_path(data: &mut &[u8]) -> Option<Vec<usize>> {
 /// way get their message only if the data does not fit that one.
 fn read_message(schema: &Protobuf, path: &[usize], data: &[u8]) -> Result<DynamicMessage, Invalid> {
     let read = |it: &MessageDescriptor| {
-        DynamicMessage::decode(it.clone(), data).map_err(|why| Invalid(shortened(&why.to_string())))
+        DynamicMessage::decode(it.clone(), data)
+            .map_err(|why| Invalid::Other(shortened(&why.to_string())))
     };
     let countings: [fn(&DescriptorProto) -> bool; 3] =
         [|it| !is_map_entry(it), |_| true, |it| !is_entry(it)];

@@ -85,7 +85,7 @@ impl Protobuf {
             .ok_or_else(|| {
                 let name = shortened(name.unwrap_or_default());
                 let all = shortened(&self.message_names().join(", "));
-                Invalid(format!("the schema has no message {name}, but [{all}]"))
+                Invalid::Other(format!("the schema has no message {name}, but [{all}]"))
             })
     }
 }

@@ -21,8 +21,6 @@ use crate::limits::{Budget, Invalid, invalid, shortened};
 /// The name that Confluent's registry gives to the file of a schema.
 const ROOT: &str = "default";
 const BUILT_IN: &str = include_str!("built_in.txt");
-/// The end of the message for a mistake that every parser finds.
-pub const MISSING_IMPORT: &str = "is not among the references";
 const IMPORT_DEPTH_MAX: usize = 100;
 
 pub struct Protobuf {
@@ -197,10 +195,10 @@ impl Linker<'_> {
         } else if let Some(text) = self.texts.get(name).copied().or_else(|| built_in(name)) {
             without_options(&self.read(name, text)?.0)
         } else {
-            return invalid(format!("the import {quoted} {MISSING_IMPORT}"));
+            return Err(Invalid::MissingImport(quoted));
         };
         self.importing.pop();
-        let in_import = |why| Invalid(format!("in the reference {quoted}, {why}"));
+        let in_import = |why| Invalid::Other(format!("in the reference {quoted}, {why}"));
         add(&mut self.pool, file).map(drop).map_err(in_import)
     }
 }
@@ -222,7 +220,7 @@ fn parse_text(text: &str, budget: &Budget) -> Result<FileDescriptorProto, Invali
         .or_else(|why| names::parse_with_hyphens(ROOT, &text).ok_or(why));
     let mut file = parsed.map_err(|why| {
         let at = position(&text, why.span().map_or(text.len(), |it| it.start));
-        Invalid(format!("{} at {at}", shortened(&why.to_string())))
+        Invalid::Other(format!("{} at {at}", shortened(&why.to_string())))
     })?;
     file.source_code_info = None;
     guard::check_descriptor(&file, budget)?;
@@ -255,7 +253,7 @@ pub(super) fn add(
     }
     let name = file.name().to_owned();
     let added = pool.add_file_descriptor_proto(file);
-    added.map_err(|why| Invalid(shortened(&why.to_string())))?;
+    added.map_err(|why| Invalid::Other(shortened(&why.to_string())))?;
     pool.get_file_by_name(&name)
         .map_or_else(|| invalid("it has no name"), Ok)
 }

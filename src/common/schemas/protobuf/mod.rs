@@ -31,6 +31,6 @@ pub(crate) use compare::compare;
 pub(crate) use decode::decode;
 pub(crate) use encode::encode;
 pub(crate) use link::parse;
-pub use link::{MISSING_IMPORT, Protobuf, is_built_in, repaired};
+pub use link::{Protobuf, is_built_in, repaired};
 pub use meaning::{KeptOptions, Positions};
 pub use normalize::camel_case;

@@ -113,7 +113,7 @@ fn mistakes_are_named() {
         ),
         ("{\"type\":\"string\"}", "line 1, column 1"),
     ] {
-        let refusal = parse(Protobuf, text, &importing).err().unwrap().0;
+        let refusal = parse(Protobuf, text, &importing).err().unwrap().to_string();
         assert!(refusal.contains(why), "{refusal}");
     }
     schema("option (unknown).part = 1; option no_such = true;");
