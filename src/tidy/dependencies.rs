@@ -71,7 +71,7 @@ fn unused(manifest: &Path, files: &BTreeMap<String, String>) -> Vec<String> {
 }
 
 /// The directories of all crates below a directory.
-fn crates_below(dir: &Path) -> Vec<PathBuf> {
+pub(super) fn crates_below(dir: &Path) -> Vec<PathBuf> {
     if dir.join("Cargo.toml").exists() {
         return vec![dir.to_owned()];
     }

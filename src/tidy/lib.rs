@@ -3,6 +3,7 @@
 #![cfg(test)]
 
 mod dependencies;
+mod plain_rust;
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -181,6 +182,20 @@ fn no_logger_takes_its_name_from_its_file() {
 fn read_from_root(file: &str) -> String {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
     fs::read_to_string(root.join(file)).unwrap()
+}
+
+/// Cargo builds a crate that is only a dependency, but `cargo test` would leave out its tests.
+#[test]
+fn each_crate_is_a_default_member() {
+    let manifest = read_from_root("Cargo.toml");
+    let (_, rest) = manifest.split_once("default-members = [").unwrap();
+    let (members, _) = rest.split_once(']').unwrap();
+    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
+    let is_listed = |dir: &Path| members.contains(&format!("\"{}\"", dir.display()));
+    let crates = dependencies::crates_below(&root.join("src"));
+    let crates = crates.iter().map(|it| it.strip_prefix(&root).unwrap());
+    let missing = crates.filter(|dir| !is_listed(dir) && !is_listed(&dir.with_file_name("*")));
+    assert_none(missing.map(|dir| format!("{} is no default member", dir.display())));
 }
 
 /// `cargo test` succeeds if its filter selects no test.
