@@ -22,7 +22,13 @@ use barnabas_protocol::records::record::Records;
 const LOGGER: &str = "barnabas::sim::checks";
 
 /// The leader and the replicas of each partition, by the name of its directory.
-pub(super) type Assignments = BTreeMap<String, (i32, Vec<i32>)>;
+pub(super) type Assignments = BTreeMap<String, Assignment>;
+
+#[derive(Clone, Debug, PartialEq)]
+pub(super) struct Assignment {
+    pub(super) leader: i32,
+    replicas: Vec<i32>,
+}
 
 /// Checks that the metadata can change, and that the change reaches every node.
 pub(super) async fn check_metadata(mut client: Client) {
@@ -45,7 +51,7 @@ pub(super) async fn check_writes(mut client: Client) {
     for partition in 0..write_history::PARTITIONS {
         let end = writer::check_records(&world, partition).await;
         let name = format!("{}-{partition}", write_history::TOPIC);
-        check_replicas(&world.cluster, &name, &assignments[&name].1, 0..end);
+        check_replicas(&world.cluster, &name, &assignments[&name].replicas, 0..end);
     }
 }
 
@@ -79,11 +85,11 @@ pub(super) async fn check_full_workload(mut client: Client) {
 
     for (partition, range) in ranges.into_iter().enumerate() {
         let name = format!("{TOPIC}-{partition}");
-        check_replicas(cluster, &name, &assignments[&name].1, range);
+        check_replicas(cluster, &name, &assignments[&name].replicas, range);
     }
     for (topic, index) in USED_PARTITIONS.iter().filter(|(topic, _)| *topic != TOPIC) {
         let name = format!("{topic}-{index}");
-        let (leader, replicas) = &assignments[&name];
+        let Assignment { leader, replicas } = &assignments[&name];
         // Each replica of an internal topic compacts its closed segments at a time of its own.
         let compacting = replicas.iter().filter(|_| is_coordinator_topic(topic));
         let active = compacting.filter_map(|id| segments(cluster.node(*id), &name).pop_last());
@@ -110,7 +116,7 @@ pub(super) async fn check_full_workload(mut client: Client) {
 pub(super) async fn check_logs(client: &mut Client) {
     let assignments = client.retry(settled_assignments).await;
     let cluster = &client.world.cluster;
-    for (name, (_, replicas)) in &assignments {
+    for (name, Assignment { replicas, .. }) in &assignments {
         let (topic, _) = name.rsplit_once('-').unwrap();
         let has_dir = |id: &i32| find_replica_dir(cluster.node(*id), name).is_some();
         // Compaction removes records from internal topics, and an empty log may have no directory.
@@ -168,7 +174,13 @@ pub(super) async fn settled_assignments(client: &mut Client) -> Option<Assignmen
                     return None;
                 }
                 let replicas = partition.replica_nodes.iter().map(|id| id.0).collect();
-                view.insert(name, (partition.leader_id.0, replicas));
+                view.insert(
+                    name,
+                    Assignment {
+                        leader: partition.leader_id.0,
+                        replicas,
+                    },
+                );
             }
         }
         views.push(view);
@@ -233,7 +245,7 @@ async fn check_reads_from_follower(client: &mut Client, partition: i32, offsets:
     while position < offsets.end {
         // A preferred election can make the follower the leader at any time.
         let assignments = client.retry(settled_assignments).await;
-        let (leader, replicas) = &assignments[&format!("{TOPIC}-{partition}")];
+        let Assignment { leader, replicas } = &assignments[&format!("{TOPIC}-{partition}")];
         let mut consumer = Client::new(&world);
         consumer.rack = rack_of(*replicas.iter().find(|id| *id != leader).unwrap());
         let before = follower_reads();

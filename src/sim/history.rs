@@ -11,8 +11,8 @@ use barnabas_os::clock;
 #[derive(Default)]
 pub(super) struct History {
     partitions: BTreeMap<i32, PartitionHistory>,
-    /// Leaders by topic, partition and epoch.
-    leaders: BTreeMap<(String, i32, i32), i32>,
+    /// The leader in each epoch, by topic and partition.
+    leaders: BTreeMap<(String, i32), BTreeMap<i32, i32>>,
     pub(super) transactions: TransactionHistory,
     pub(super) groups: GroupHistory,
     pub(super) shares: ShareHistory,
@@ -61,8 +61,9 @@ impl History {
 
     /// The leader in the newest epoch of a partition that any client has seen.
     pub(super) fn last_leader(&self, (topic, index): (&str, i32)) -> Option<i32> {
-        let key = |epoch| (topic.to_owned(), index, epoch);
-        Some(*self.leaders.range(key(0)..key(i32::MAX)).next_back()?.1)
+        let by_epoch = self.leaders.get(&(topic.to_owned(), index))?;
+        let (_, leader) = by_epoch.range(0..i32::MAX).next_back()?;
+        Some(*leader)
     }
 
     /// Forgets all leaders, whose epochs are used again after a loss of metadata.
@@ -71,8 +72,8 @@ impl History {
     }
 
     pub(super) fn saw_leader(&mut self, (topic, index): (&str, i32), epoch: i32, leader: i32) {
-        let key = (topic.to_owned(), index, epoch);
-        let known = *self.leaders.entry(key).or_insert(leader);
+        let by_epoch = self.leaders.entry((topic.to_owned(), index)).or_default();
+        let known = *by_epoch.entry(epoch).or_insert(leader);
         assert!(
             known == leader,
             "two leaders: {known} and {leader} in epoch {epoch} of {topic}-{index}"

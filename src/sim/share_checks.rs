@@ -177,7 +177,7 @@ async fn check_all_records(client: &mut Client) {
 
 fn log_of_leader(world: &World, assignments: &Assignments, (topic, index): Queue) -> StoredLog {
     let name = format!("{topic}-{index}");
-    stored_log(world.cluster.node(assignments[&name].0), &name)
+    stored_log(world.cluster.node(assignments[&name].leader), &name)
 }
 
 /// Succeeds if no partition has a lag, and each start offset has passed the end of its log.

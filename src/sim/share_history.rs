@@ -78,12 +78,26 @@ struct RecordHistory {
     count: i16,
     /// The locks by the number of their session.
     locks: BTreeMap<usize, Lock>,
-    /// The confirmed acknowledgements, each with the delivery count that it has answered.
-    confirmed: Vec<(AckType, i16, Exchange)>,
+    confirmed: Vec<ConfirmedAck>,
     /// The acknowledgements that were sent and not refused.
     possible: Vec<AckType>,
     /// Whether an acceptance was confirmed while its lock certainly held.
     is_accepted: bool,
+}
+
+/// An acknowledgement that the leader has confirmed.
+struct ConfirmedAck {
+    kind: AckType,
+    /// The delivery count that the record had when it was acknowledged.
+    answered_count: i16,
+    confirmation: Exchange,
+}
+
+/// A lock on a record that the leader has not honoured, and the time at which a member saw that.
+struct BrokenLock {
+    seen: Duration,
+    queue: Queue,
+    offset: i64,
 }
 
 /// The observations of all members.
@@ -93,9 +107,9 @@ pub(super) struct ShareHistory {
     records: BTreeMap<(Queue, i64), RecordHistory>,
     /// The fetches without a response, each of which may have used up a delivery of any record.
     lost_fetches: BTreeMap<Queue, i16>,
-    /// For a session, the time and the offset at which one of its locks was broken. That is right
-    /// only if the leader has ended the session before.
-    broken_locks: BTreeMap<usize, (Duration, Queue, i64)>,
+    /// The first lock of each session that was broken. That is right only if the leader has ended
+    /// the session before.
+    broken_locks: BTreeMap<usize, BrokenLock>,
     sessions: usize,
     deliveries: usize,
     dead_letters: usize,
@@ -110,11 +124,17 @@ impl ShareHistory {
 
     /// Records that a session has existed after the time `sent`.
     pub(super) fn saw_session(&self, session: usize, sent: Duration) {
-        let broken = self.broken_locks.get(&session).filter(|it| it.0 < sent);
-        assert!(
-            broken.is_none(),
-            "two holders: session {session} has lost a running lock: {broken:?}"
-        );
+        let broken = self.broken_locks.get(&session).filter(|it| it.seen < sent);
+        if let Some(BrokenLock {
+            seen,
+            queue,
+            offset,
+        }) = broken
+        {
+            panic!(
+                "two holders: session {session} has lost a running lock: offset {offset} of {queue:?} at {seen:?}"
+            );
+        }
     }
 
     pub(super) fn saw_lost_fetch(&mut self, queue: Queue) {
@@ -130,7 +150,12 @@ impl ShareHistory {
             "too many deliveries: offset {offset} of {queue:?} has the count {count}"
         );
         let record = self.records.entry((queue, offset)).or_default();
-        for (kind, answered_count, confirmation) in &record.confirmed {
+        for ConfirmedAck {
+            kind,
+            answered_count,
+            confirmation,
+        } in &record.confirmed
+        {
             let is_allowed = *kind == AckType::Release && count > *answered_count;
             assert!(
                 is_allowed || delivery.sent < confirmation.received,
@@ -143,7 +168,11 @@ impl ShareHistory {
             // A response may arrive late, so the new lock may also have been the earlier one.
             let overlaps = delivery.received < lock.until && lock.delivery.received < until;
             if overlaps && !lock.is_given_up && delivery.has_same_leader(&lock.delivery) {
-                let broken = (delivery.received, queue, offset);
+                let broken = BrokenLock {
+                    seen: delivery.received,
+                    queue,
+                    offset,
+                };
                 self.broken_locks.entry(*session).or_insert(broken);
             }
         }
@@ -196,13 +225,21 @@ impl ShareHistory {
                 }
                 (Outcome::Confirmed, AckType::Renew) => {}
                 (Outcome::Confirmed, _) => {
-                    record.confirmed.push((kind, lock.count, exchange.clone()));
+                    record.confirmed.push(ConfirmedAck {
+                        kind,
+                        answered_count: lock.count,
+                        confirmation: exchange.clone(),
+                    });
                     record.is_accepted |= holds && kind == AckType::Accept;
                 }
             }
         }
         if outcome == Outcome::NotHeld && holds_all {
-            let broken = (exchange.received, exchange.queue, acks[0].0);
+            let broken = BrokenLock {
+                seen: exchange.received,
+                queue: exchange.queue,
+                offset: acks[0].0,
+            };
             self.broken_locks.entry(exchange.session).or_insert(broken);
         }
     }

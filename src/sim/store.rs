@@ -61,6 +61,13 @@ pub(super) struct Content {
     writes: usize,
 }
 
+/// The numbers of writes and of deleted keys so far.
+#[derive(Clone, Copy, Default, PartialEq, Eq)]
+pub(super) struct Changes {
+    pub(super) writes: usize,
+    pub(super) deletions: usize,
+}
+
 impl Content {
     fn write(&mut self, key: &str, content: Bytes) {
         let earlier = self.written.insert(key.to_owned(), content.clone());
@@ -125,10 +132,12 @@ impl SimStore {
         copy
     }
 
-    /// The numbers of writes and of deleted keys so far.
-    pub(super) fn changes(&self) -> (usize, usize) {
+    pub(super) fn changes(&self) -> Changes {
         let content = self.content();
-        (content.writes, content.deleted.len())
+        Changes {
+            writes: content.writes,
+            deletions: content.deleted.len(),
+        }
     }
 
     fn request<T: Send + 'static>(

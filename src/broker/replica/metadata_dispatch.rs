@@ -248,7 +248,7 @@ impl ReplicaManager {
         };
         if concerns_all {
             let all = image.partitions_on_broker(self.node);
-            return all.for_each(|(topic, index, _)| reconfigure(topic, index));
+            return all.for_each(|it| reconfigure(it.topic, it.index));
         }
         let of_topics = changes
             .configs

@@ -21,18 +21,12 @@ use barnabas_log::dirs::log_dir::{LogDir, NewLog};
 use barnabas_metadata::image::MetadataImage;
 use barnabas_metadata::image::brokers::{EMPTY, LOST};
 use barnabas_metadata::image::topics::{self, Topic};
+use barnabas_metadata::view::AssignedPartition;
 use barnabas_os::{clock, tasks};
 
 const LOGGER: &str = "barnabas::replica::metadata_updates";
 
 const THREADS_MAX: usize = 16;
-
-/// A partition with its registration in the metadata.
-pub(super) struct RegisteredPartition<'a> {
-    pub(super) topic: &'a Topic,
-    pub(super) index: i32,
-    pub(super) registration: &'a topics::Partition,
-}
 
 impl ReplicaManager {
     /// Applies the queued changes of one directory: first the removals, then the new and changed
@@ -79,7 +73,7 @@ impl ReplicaManager {
             let topic = image.topics.topic_by_id(*id)?;
             let partition = topic.partitions.get(index)?;
             let is_here = partition.replicas.contains(&self.node);
-            is_here.then_some(RegisteredPartition {
+            is_here.then_some(AssignedPartition {
                 topic,
                 index: *index,
                 registration: partition,
@@ -116,12 +110,12 @@ impl ReplicaManager {
     pub(super) fn update_partitions(
         &self,
         image: &MetadataImage,
-        partitions: Vec<RegisteredPartition<'_>>,
+        partitions: Vec<AssignedPartition<'_>>,
         dir: Option<&LogDir>,
         config_of: ConfigOf<'_>,
     ) {
         let mut configs = HashMap::new();
-        for RegisteredPartition { topic, .. } in &partitions {
+        for AssignedPartition { topic, .. } in &partitions {
             configs
                 .entry(topic.id)
                 .or_insert_with(|| config_of(&topic.name));
@@ -130,7 +124,7 @@ impl ReplicaManager {
         // A new log needs no sync, and more threads would only compete for the log directory.
         let threads = || thread::available_parallelism().map_or(1, |it| THREADS_MAX.min(it.get()));
         tasks::for_each_on_threads(&partitions, threads, |it| {
-            let RegisteredPartition {
+            let AssignedPartition {
                 topic,
                 index,
                 registration,

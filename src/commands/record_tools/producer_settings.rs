@@ -1,6 +1,8 @@
 //! The options of Java's producer for ours, and its exceptions.
 
-use barnabas_client::producer::{FailedBatch, Partitioner, Producer, ProducerOptions};
+use barnabas_client::producer::{
+    FailedBatch, Partitioner, Producer, ProducerOptions, TransactionOptions,
+};
 use barnabas_client::{Cluster, EndpointType};
 use barnabas_protocol::error::ErrorCode;
 use barnabas_protocol::records::compress::{Codec, Compression};
@@ -45,7 +47,10 @@ fn producer_options(properties: &ClientProperties) -> Result<ProducerOptions, Ex
         is_idempotent,
         transactions: properties
             .get("transactional.id")
-            .map(|id| (id.to_owned(), timeout_ms)),
+            .map(|id| TransactionOptions {
+                id: id.to_owned(),
+                timeout_ms,
+            }),
         compression: compression(properties)?,
         partitioner: partitioner(properties)?,
         batch_bytes: size("batch.size", 16 << 10),

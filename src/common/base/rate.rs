@@ -187,47 +187,65 @@ mod tests {
         }
     }
 
-    /// The delay in milliseconds after the last of several amounts, each with its time and limit.
-    fn delay_after(amounts: impl IntoIterator<Item = (u64, f64, Limit)>) -> u128 {
+    /// An amount that is recorded some milliseconds after the start, under a limit.
+    struct Usage {
+        at_ms: u64,
+        amount: f64,
+        limit: Limit,
+    }
+
+    fn at(at_ms: u64, amount: f64, limit: Limit) -> Usage {
+        Usage {
+            at_ms,
+            amount,
+            limit,
+        }
+    }
+
+    /// The delay in milliseconds after the last of several amounts.
+    fn delay_after(amounts: impl IntoIterator<Item = Usage>) -> u128 {
         #[expect(clippy::disallowed_methods, reason = "any instant will do")]
         let start = Instant::now();
         let mut rate = Rate::default();
         let record =
-            |(ms, amount, limit)| rate.record(start + Duration::from_millis(ms), amount, limit);
+            |it: Usage| rate.record(start + Duration::from_millis(it.at_ms), it.amount, it.limit);
         let delays: Vec<Duration> = amounts.into_iter().map(record).collect();
         delays.last().unwrap().as_millis()
     }
 
     #[test]
     fn a_steady_rate_below_the_limit_is_not_delayed() {
-        assert_eq!(delay_after((0..600).map(|n| (n * 210, 1.0, limit(5.0)))), 0);
+        assert_eq!(
+            delay_after((0..600).map(|n| at(n * 210, 1.0, limit(5.0)))),
+            0
+        );
     }
 
     #[test]
     fn a_burst_is_delayed_once_it_exceeds_the_whole_window() {
-        assert_eq!(delay_after([(0, 50.0, limit(5.0))]), 0);
-        assert_eq!(delay_after([(0, 51.0, limit(5.0))]), 200);
-        let spread = [(0, 30.0, limit(5.0)), (9000, 30.0, limit(5.0))];
+        assert_eq!(delay_after([at(0, 50.0, limit(5.0))]), 0);
+        assert_eq!(delay_after([at(0, 51.0, limit(5.0))]), 200);
+        let spread = [at(0, 30.0, limit(5.0)), at(9000, 30.0, limit(5.0))];
         assert_eq!(delay_after(spread), 2000);
     }
 
     #[test]
     fn an_amount_that_has_left_the_window_shrinks_at_the_rate_of_the_limit() {
-        let after = |ms| delay_after([(0, 200.0, limit(5.0)), (ms, 0.0, limit(5.0))]);
+        let after = |ms| delay_after([at(0, 200.0, limit(5.0)), at(ms, 0.0, limit(5.0))]);
         assert_eq!([10_000, 25_000, 40_000].map(after), [30_000, 15_000, 0]);
     }
 
     #[test]
     fn repeated_bursts_within_the_limit_are_not_delayed() {
         assert_eq!(
-            delay_after((0..5).map(|n| (n * 13_000, 40.0, limit(5.0)))),
+            delay_after((0..5).map(|n| at(n * 13_000, 40.0, limit(5.0)))),
             0
         );
     }
 
     #[test]
     fn a_debt_is_limited() {
-        let after = |ms, limit| delay_after([(0, 1e9, limit), (ms, 0.0, limit)]);
+        let after = |ms, limit| delay_after([at(0, 1e9, limit), at(ms, 0.0, limit)]);
         assert_eq!(after(10_000, limit(5.0)), 590_000);
         let short = Limit::with_short_delays(5.0, Window::new(11, 1));
         assert_eq!(after(10_000, short), 0);
@@ -235,15 +253,15 @@ mod tests {
 
     #[test]
     fn a_higher_limit_shortens_the_delay_and_a_lower_one_keeps_it() {
-        let with = |new| delay_after([(0, 96.0, limit(4.0)), (1, 0.0, limit(new))]);
+        let with = |new| delay_after([at(0, 96.0, limit(4.0)), at(1, 0.0, limit(new))]);
         assert_eq!([4.0, 8.0, 0.5].map(with), [14_000, 2000, 14_000]);
     }
 
     #[test]
     fn extreme_limits_and_windows_do_not_overflow() {
         let tiny = limit(f64::MIN_POSITIVE);
-        assert_eq!(delay_after([(0, 1e9, tiny)]), DELAY_MAX.as_millis());
+        assert_eq!(delay_after([at(0, 1e9, tiny)]), DELAY_MAX.as_millis());
         let long = Limit::with_short_delays(1.0, Window::new(i32::MAX, i32::MAX));
-        assert_eq!(delay_after([(0, 1e9, long), (5000, 1e9, long)]), 0);
+        assert_eq!(delay_after([at(0, 1e9, long), at(5000, 1e9, long)]), 0);
     }
 }

@@ -16,7 +16,7 @@ use super::properties;
 use super::quota::DYNAMIC_ONLY_KEYS;
 use super::raw_options::RawOptions;
 use super::release::Release;
-use super::topic::{self, TOPIC_KEYS};
+use super::topic::{self, NamedNumber, TOPIC_KEYS};
 use super::value::{self, ConfigType, OptionType};
 
 /// An operation on an option, with its number in IncrementalAlterConfigs.
@@ -448,12 +448,12 @@ fn check_dynamic_limits(current: &BrokerConfig, next: &BrokerConfig) -> Result<(
         )));
     }
     topic::check_local_retention(
-        ("log.local.retention.ms", next.log_local_retention_ms),
-        ("log.retention.ms", next.retention_ms()),
+        NamedNumber::new("log.local.retention.ms", next.log_local_retention_ms),
+        NamedNumber::new("log.retention.ms", next.retention_ms()),
     )?;
     topic::check_local_retention(
-        ("log.local.retention.bytes", next.log_local_retention_bytes),
-        ("log.retention.bytes", next.log_retention_bytes),
+        NamedNumber::new("log.local.retention.bytes", next.log_local_retention_bytes),
+        NamedNumber::new("log.retention.bytes", next.log_retention_bytes),
     )?;
     // A start accepts any lag, and such a file must not prevent the changes of other options.
     match check_copy_lags(current) {
@@ -464,16 +464,16 @@ fn check_dynamic_limits(current: &BrokerConfig, next: &BrokerConfig) -> Result<(
 
 fn check_copy_lags(config: &BrokerConfig) -> Result<(), ConfigError> {
     topic::check_copy_lag(
-        ("log.remote.copy.lag.ms", config.log_remote_copy_lag_ms),
-        ("log.local.retention.ms", config.log_local_retention_ms),
+        NamedNumber::new("log.remote.copy.lag.ms", config.log_remote_copy_lag_ms),
+        NamedNumber::new("log.local.retention.ms", config.log_local_retention_ms),
         config.retention_ms(),
     )?;
     topic::check_copy_lag(
-        (
+        NamedNumber::new(
             "log.remote.copy.lag.bytes",
             config.log_remote_copy_lag_bytes,
         ),
-        (
+        NamedNumber::new(
             "log.local.retention.bytes",
             config.log_local_retention_bytes,
         ),

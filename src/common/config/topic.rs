@@ -257,21 +257,21 @@ impl TopicConfig {
             ));
         }
         check_local_retention(
-            ("local.retention.bytes", self.local_retention_bytes),
-            ("retention.bytes", self.retention_bytes),
+            NamedNumber::new("local.retention.bytes", self.local_retention_bytes),
+            NamedNumber::new("retention.bytes", self.retention_bytes),
         )?;
         check_local_retention(
-            ("local.retention.ms", self.local_retention_ms),
-            ("retention.ms", self.retention_ms),
+            NamedNumber::new("local.retention.ms", self.local_retention_ms),
+            NamedNumber::new("retention.ms", self.retention_ms),
         )?;
         check_copy_lag(
-            ("remote.copy.lag.bytes", self.remote_copy_lag_bytes),
-            ("local.retention.bytes", self.local_retention_bytes),
+            NamedNumber::new("remote.copy.lag.bytes", self.remote_copy_lag_bytes),
+            NamedNumber::new("local.retention.bytes", self.local_retention_bytes),
             self.retention_bytes,
         )?;
         check_copy_lag(
-            ("remote.copy.lag.ms", self.remote_copy_lag_ms),
-            ("local.retention.ms", self.local_retention_ms),
+            NamedNumber::new("remote.copy.lag.ms", self.remote_copy_lag_ms),
+            NamedNumber::new("local.retention.ms", self.local_retention_ms),
             self.retention_ms,
         )?;
         self.check_disabled_copying()
@@ -297,48 +297,61 @@ impl TopicConfig {
     }
 }
 
+/// The value of a numeric option, with its name for error messages.
+#[derive(Clone, Copy)]
+pub(super) struct NamedNumber {
+    name: &'static str,
+    value: i64,
+}
+
+impl NamedNumber {
+    pub(super) fn new(name: &'static str, value: i64) -> Self {
+        Self { name, value }
+    }
+}
+
 /// Checks that the local retention of a tiered log does not exceed its total retention (KIP-405).
 pub(super) fn check_local_retention(
-    local: (&str, i64),
-    total: (&str, i64),
+    local: NamedNumber,
+    total: NamedNumber,
 ) -> Result<(), ConfigError> {
-    let why = match (local.1, total.1) {
+    let why = match (local.value, total.value) {
         (-2, _) | (_, -1) => return Ok(()),
         (-1, _) => {
             format!(
                 "Value must not be -1 as {} value is set as {}.",
-                total.0, total.1
+                total.name, total.value
             )
         }
         (part, whole) if part > whole => {
             format!(
                 "Value must not be more than {} property value: {whole}",
-                total.0
+                total.name
             )
         }
         _ => return Ok(()),
     };
-    Err(ConfigError::invalid_value(local.0, local.1, why))
+    Err(ConfigError::invalid_value(local.name, local.value, why))
 }
 
 /// Checks that a segment is due for remote storage before its local retention ends (KIP-1241).
 pub(super) fn check_copy_lag(
-    lag: (&str, i64),
-    local: (&str, i64),
+    lag: NamedNumber,
+    local: NamedNumber,
     total_retention: i64,
 ) -> Result<(), ConfigError> {
-    let limit = match local.1 {
+    let limit = match local.value {
         -2 => total_retention,
         own => own,
     };
-    if limit < 0 || lag.1 <= limit {
+    if limit < 0 || lag.value <= limit {
         return Ok(());
     }
     let why = format!(
         "Value must not exceed {} (effective value: {limit})",
-        local.0
+        local.name
     );
-    Err(ConfigError::invalid_value(lag.0, lag.1, why))
+    Err(ConfigError::invalid_value(lag.name, lag.value, why))
 }
 
 const KEEPS_REMOTE_DATA: &str = "It is invalid to disable remote storage without deleting remote \

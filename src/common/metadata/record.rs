@@ -507,20 +507,35 @@ mod tests {
     /// Records encoded by Kafka 4.1.2: name, record type, version and body in hex.
     const SAMPLES: &str = include_str!("testdata/records.txt");
 
-    fn kafka_samples() -> impl Iterator<Item = (u32, i16, Vec<u8>)> {
+    struct Sample {
+        kind: u32,
+        version: i16,
+        body: Vec<u8>,
+    }
+
+    fn kafka_samples() -> impl Iterator<Item = Sample> {
         SAMPLES.lines().map(|line| {
             let mut words = line.split(' ').skip(1);
             let kind = words.next().unwrap().parse().unwrap();
             let version = words.next().unwrap().parse().unwrap();
             let body = decode_hex(words.next().unwrap());
-            (kind, version, body)
+            Sample {
+                kind,
+                version,
+                body,
+            }
         })
     }
 
     #[test]
     fn every_record_of_kafka_is_read_and_written_byte_for_byte() {
         let mut seen = std::collections::BTreeSet::new();
-        for (kind, version, body) in kafka_samples() {
+        for Sample {
+            kind,
+            version,
+            body,
+        } in kafka_samples()
+        {
             let record = Record::read_body(kind, version, &body).unwrap();
             assert_eq!(record.kind(), kind);
             let mut out = Vec::new();
@@ -533,7 +548,12 @@ mod tests {
 
     #[test]
     fn a_framed_value_is_read_back() {
-        for (kind, version, body) in kafka_samples() {
+        for Sample {
+            kind,
+            version,
+            body,
+        } in kafka_samples()
+        {
             let record = Record::read_body(kind, version, &body).unwrap();
             let mut value = Vec::new();
             record.encode_version(version, &mut value);
@@ -551,7 +571,12 @@ mod tests {
 
     #[test]
     fn decoding_a_corrupt_record_never_panics() {
-        for (kind, version, body) in kafka_samples() {
+        for Sample {
+            kind,
+            version,
+            body,
+        } in kafka_samples()
+        {
             for at in 0..body.len() {
                 for damage in [0x00, 0x7f, 0x80, 0xff] {
                     let mut body = body.clone();

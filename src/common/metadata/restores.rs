@@ -96,7 +96,7 @@ impl MetadataImage {
     pub fn restore_awaiting(&self, node: NodeId) -> Option<Restore> {
         self.restore().filter(|restore| {
             self.partitions_on_broker(node)
-                .any(|it| restore.awaits_leader(it.2))
+                .any(|it| restore.awaits_leader(it.registration))
         })
     }
 

@@ -20,6 +20,14 @@ pub struct BrokerAddress<'a> {
     pub fenced: bool,
 }
 
+/// A partition that the metadata assigns to a broker.
+#[derive(Clone, Copy, Debug)]
+pub struct AssignedPartition<'a> {
+    pub topic: &'a Arc<Topic>,
+    pub index: i32,
+    pub registration: &'a Arc<Partition>,
+}
+
 /// The reason why a response cannot contain the leader of a partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum NoLeader {
@@ -104,15 +112,16 @@ impl MetadataImage {
     }
 
     /// All partitions with a replica on this broker.
-    pub fn partitions_on_broker(
-        &self,
-        id: NodeId,
-    ) -> impl Iterator<Item = (&Arc<Topic>, i32, &Arc<Partition>)> {
+    pub fn partitions_on_broker(&self, id: NodeId) -> impl Iterator<Item = AssignedPartition<'_>> {
         self.topics.iter().flat_map(move |topic| {
             let partitions = topic.partitions.iter();
             partitions
                 .filter(move |(_, partition)| partition.replicas.contains(&id))
-                .map(move |(index, partition)| (topic, *index, partition))
+                .map(move |(index, partition)| AssignedPartition {
+                    topic,
+                    index: *index,
+                    registration: partition,
+                })
         })
     }
 

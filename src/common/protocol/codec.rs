@@ -652,22 +652,22 @@ macro_rules! message {
 
         impl $crate::inspect::Inspect for $name {
             fn content(&self, _version: i16) -> $crate::inspect::Content<'_> {
-                let fields: &[(bool, &'static str, &dyn $crate::inspect::Inspect)] = &[
-                    $((
-                        true $(&& ($versions).contains(&_version))?,
-                        stringify!($field),
-                        &self.$field,
-                    ),)*
-                    $($((
-                        {
+                let fields: &[$crate::inspect::DeclaredField<'_>] = &[
+                    $($crate::inspect::DeclaredField {
+                        is_present: true $(&& ($versions).contains(&_version))?,
+                        name: stringify!($field),
+                        value: &self.$field,
+                    },)*
+                    $($($crate::inspect::DeclaredField {
+                        is_present: {
                             let absent: $tag_ty =
                                 $crate::codec::message!(@default $($tag_default)?);
                             // The tools print what Kafka's do, which lack our tags.
                             self.$tag_field != absent && $tag < $crate::tags::FIRST_OWN
                         },
-                        stringify!($tag_field),
-                        &self.$tag_field,
-                    ),)*)?
+                        name: stringify!($tag_field),
+                        value: &self.$tag_field,
+                    },)*)?
                 ];
                 $crate::inspect::Content::of_struct(stringify!($name), fields)
             }

@@ -289,11 +289,17 @@ mod tests {
         partition_bytes_max: 10,
     };
 
-    /// Returns the session id and epoch, the listed and the forgotten partitions of a request.
-    fn request(
-        session: &mut FollowerSession,
-        ends: &[(i32, i64)],
-    ) -> ((i32, i32), Vec<i32>, Vec<i32>) {
+    /// What a request says about its session, with the indexes of its partitions.
+    #[derive(Debug, PartialEq)]
+    struct Sent {
+        session_id: i32,
+        epoch: i32,
+        listed: Vec<i32>,
+        forgotten: Vec<i32>,
+    }
+
+    /// Builds the next request for these partitions, each with its log end offset.
+    fn request(session: &mut FollowerSession, ends: &[(i32, i64)]) -> Sent {
         let positions = ends.iter().map(|(index, end)| {
             let position = FollowerPosition {
                 leader_epoch: LeaderEpoch(0),
@@ -317,11 +323,12 @@ mod tests {
         let request = session.request(18, &SETTINGS);
         let listed = request.topics.iter().flat_map(|it| &it.partitions);
         let forgotten = request.forgotten_topics_data.into_iter();
-        (
-            (request.session_id, request.session_epoch),
-            listed.map(|it| it.partition).collect(),
-            forgotten.flat_map(|it| it.partitions).collect(),
-        )
+        Sent {
+            session_id: request.session_id,
+            epoch: request.session_epoch,
+            listed: listed.map(|it| it.partition).collect(),
+            forgotten: forgotten.flat_map(|it| it.partitions).collect(),
+        }
     }
 
     fn respond(session: &mut FollowerSession, id: i32) {
@@ -333,10 +340,26 @@ mod tests {
     fn requests_of_a_session_contain_only_changes() {
         let mut session = FollowerSession::default();
         let first = request(&mut session, &[(0, 5), (1, 5), (2, 5), (4, 5)]);
-        assert_eq!(first, ((0, 0), vec![0, 1, 2, 4], vec![]));
+        assert_eq!(
+            first,
+            Sent {
+                session_id: 0,
+                epoch: 0,
+                listed: vec![0, 1, 2, 4],
+                forgotten: vec![]
+            }
+        );
         respond(&mut session, 9);
         let second = request(&mut session, &[(1, 5), (2, 6), (3, 0)]);
-        assert_eq!(second, ((9, 1), vec![2, 3], vec![0, 4]));
+        assert_eq!(
+            second,
+            Sent {
+                session_id: 9,
+                epoch: 1,
+                listed: vec![2, 3],
+                forgotten: vec![0, 4]
+            }
+        );
     }
 
     #[test]
@@ -351,7 +374,15 @@ mod tests {
             [0, 1, 2].map(|it| session.leader_has(key(it))),
             [true, true, false]
         );
-        assert_eq!(request(&mut session, &[(0, 5)]), ((9, 1), vec![], vec![1]));
+        assert_eq!(
+            request(&mut session, &[(0, 5)]),
+            Sent {
+                session_id: 9,
+                epoch: 1,
+                listed: vec![],
+                forgotten: vec![1]
+            }
+        );
         assert!(!session.leader_has(key(1)));
     }
 
@@ -359,7 +390,15 @@ mod tests {
     fn sessionless_requests_never_create_a_session() {
         let mut session = FollowerSession::sessionless();
         for _ in 0..2 {
-            assert_eq!(request(&mut session, &[(0, 5)]), ((0, -1), vec![0], vec![]));
+            assert_eq!(
+                request(&mut session, &[(0, 5)]),
+                Sent {
+                    session_id: 0,
+                    epoch: -1,
+                    listed: vec![0],
+                    forgotten: vec![]
+                }
+            );
             respond(&mut session, 0);
             session.reset();
         }
@@ -373,14 +412,22 @@ mod tests {
         let code = ErrorCode::InvalidFetchSessionEpoch;
         let refused = FetchResponse::default().with_error_code(code.code());
         assert_eq!(session.read_response(refused).unwrap_err(), code);
-        assert_eq!(request(&mut session, &[(0, 5)]), ((9, 0), vec![0], vec![]));
+        assert_eq!(
+            request(&mut session, &[(0, 5)]),
+            Sent {
+                session_id: 9,
+                epoch: 0,
+                listed: vec![0],
+                forgotten: vec![]
+            }
+        );
     }
 
     #[test]
     fn each_partition_comes_first_in_turn_without_a_session() {
         let mut session = FollowerSession::default();
         for order in [[0, 1], [1, 0], [0, 1]] {
-            assert_eq!(request(&mut session, &[(0, 5), (1, 5)]).1, order);
+            assert_eq!(request(&mut session, &[(0, 5), (1, 5)]).listed, order);
             respond(&mut session, 0);
         }
     }

@@ -30,11 +30,19 @@ pub enum Content<'a> {
     },
 }
 
+/// A field in the declaration of a struct, with its value.
+pub struct DeclaredField<'a> {
+    /// Whether the field belongs to the content in the version that is inspected.
+    pub is_present: bool,
+    pub name: &'static str,
+    pub value: &'a dyn Inspect,
+}
+
 impl<'a> Content<'a> {
     /// A struct with those of its fields that are marked as present.
-    pub fn of_struct(name: &'static str, fields: &[(bool, &'static str, &'a dyn Inspect)]) -> Self {
-        let present = fields.iter().filter(|(is_present, ..)| *is_present);
-        let fields = present.map(|(_, name, value)| (*name, *value)).collect();
+    pub fn of_struct(name: &'static str, fields: &[DeclaredField<'a>]) -> Self {
+        let present = fields.iter().filter(|field| field.is_present);
+        let fields = present.map(|field| (field.name, field.value)).collect();
         Self::Struct { name, fields }
     }
 }

@@ -105,20 +105,36 @@ mod tests {
     /// Encodings written by Kafka 4.1.2: name, version and the body in hexadecimal.
     const SAMPLES: &str = include_str!("testdata/subscriptions.txt");
 
-    fn samples() -> impl Iterator<Item = (bool, i16, Vec<u8>)> {
+    /// A subscription or an assignment, as Kafka has encoded it.
+    struct Sample {
+        is_subscription: bool,
+        version: i16,
+        bytes: Vec<u8>,
+    }
+
+    fn samples() -> impl Iterator<Item = Sample> {
         SAMPLES.lines().map(|line| {
             let words: Vec<_> = line.split(' ').collect();
             let version: i16 = words[1].parse().unwrap();
             let digits = |pair| u8::from_str_radix(str::from_utf8(pair).unwrap(), 16).unwrap();
             let body: Vec<u8> = words[2].as_bytes().chunks(2).map(digits).collect();
             let framed = [&version.to_be_bytes()[..], &body].concat();
-            (words[0].ends_with("Subscription"), version, framed)
+            Sample {
+                is_subscription: words[0].ends_with("Subscription"),
+                version,
+                bytes: framed,
+            }
         })
     }
 
     #[test]
     fn encodings_equal_those_of_kafka() {
-        for (is_subscription, version, bytes) in samples() {
+        for Sample {
+            is_subscription,
+            version,
+            bytes,
+        } in samples()
+        {
             let mut out = version.to_be_bytes().to_vec();
             if is_subscription {
                 let (read_version, subscription) = Subscription::decode(&bytes).unwrap();
@@ -133,7 +149,12 @@ mod tests {
 
     #[test]
     fn a_newer_version_is_decoded_as_version_3() {
-        for (is_subscription, version, mut bytes) in samples() {
+        for Sample {
+            is_subscription,
+            version,
+            mut bytes,
+        } in samples()
+        {
             if is_subscription && version == VERSION_MAX {
                 let (_, known) = Subscription::decode(&bytes).unwrap();
                 bytes[1] = 9;
@@ -147,7 +168,12 @@ mod tests {
 
     #[test]
     fn topics_are_decoded_even_if_newer_fields_are_missing() {
-        for (is_subscription, _, bytes) in samples() {
+        for Sample {
+            is_subscription,
+            bytes,
+            ..
+        } in samples()
+        {
             if is_subscription {
                 let (_, subscription) = Subscription::decode(&bytes).unwrap();
                 assert_eq!(subscribed_topics(&bytes), Ok(subscription.topics));
@@ -176,7 +202,7 @@ mod tests {
         assert_eq!(Subscription::decode(&[0xff, 0xff]), Err(Malformed::Unknown));
         let claims = [0, 1, 0x7f, 0xff, 0xff, 0xff];
         assert_eq!(Subscription::decode(&claims), Err(Malformed::Short));
-        for (_, _, bytes) in samples() {
+        for Sample { bytes, .. } in samples() {
             for at in 0..bytes.len() {
                 for damage in [0x00, 0x7f, 0x80, 0xff] {
                     let mut bytes = bytes.clone();

@@ -66,9 +66,14 @@ impl Mechanism {
 
     /// Kafka uses the bytes of a password as they are, without the normalization of the RFC.
     pub fn salt_password(self, password: &str, salt: &[u8], count: NonZeroU32) -> Vec<u8> {
-        let (derivation, signature) = self.algorithms();
-        let mut salted = vec![0; signature.digest_algorithm().output_len()];
-        pbkdf2::derive(derivation, count, salt, password.as_bytes(), &mut salted);
+        let mut salted = vec![0; self.hmac_algorithm().digest_algorithm().output_len()];
+        pbkdf2::derive(
+            self.pbkdf2_algorithm(),
+            count,
+            salt,
+            password.as_bytes(),
+            &mut salted,
+        );
         salted
     }
 
@@ -84,19 +89,26 @@ impl Mechanism {
     }
 
     pub fn sign(self, key: &[u8], message: &[u8]) -> Vec<u8> {
-        let key = hmac::Key::new(self.algorithms().1, key);
+        let key = hmac::Key::new(self.hmac_algorithm(), key);
         hmac::sign(&key, message).as_ref().to_vec()
     }
 
     pub fn hash(self, bytes: &[u8]) -> Vec<u8> {
-        let algorithm = self.algorithms().1.digest_algorithm();
+        let algorithm = self.hmac_algorithm().digest_algorithm();
         digest::digest(algorithm, bytes).as_ref().to_vec()
     }
 
-    fn algorithms(self) -> (pbkdf2::Algorithm, hmac::Algorithm) {
+    fn pbkdf2_algorithm(self) -> pbkdf2::Algorithm {
         match self {
-            Self::Sha256 => (pbkdf2::PBKDF2_HMAC_SHA256, hmac::HMAC_SHA256),
-            Self::Sha512 => (pbkdf2::PBKDF2_HMAC_SHA512, hmac::HMAC_SHA512),
+            Self::Sha256 => pbkdf2::PBKDF2_HMAC_SHA256,
+            Self::Sha512 => pbkdf2::PBKDF2_HMAC_SHA512,
+        }
+    }
+
+    fn hmac_algorithm(self) -> hmac::Algorithm {
+        match self {
+            Self::Sha256 => hmac::HMAC_SHA256,
+            Self::Sha512 => hmac::HMAC_SHA512,
         }
     }
 }

@@ -146,7 +146,16 @@ impl TestJournal {
     }
 }
 
-fn start_machine(journal: &TestJournal) -> (Handle<Adder>, Arc<Mutex<Vec<u64>>>, Tasks) {
+/// A running state machine.
+struct Started {
+    handle: Handle<Adder>,
+    journal: TestJournal,
+    /// The effects that it has performed.
+    done: Arc<Mutex<Vec<u64>>>,
+    tasks: Tasks,
+}
+
+fn start_machine(journal: &TestJournal) -> Started {
     let tasks = Tasks::new();
     let done = Arc::new(Mutex::new(Vec::new()));
     let effects = Arc::clone(&done);
@@ -158,14 +167,24 @@ fn start_machine(journal: &TestJournal) -> (Handle<Adder>, Arc<Mutex<Vec<u64>>>,
         journal.clone(),
         move |effect, _| effects.lock().push(effect),
     );
-    (handle, done, tasks)
+    Started {
+        handle,
+        journal: journal.clone(),
+        done,
+        tasks,
+    }
 }
 
 #[tokio::test(start_paused = true)]
 async fn queued_events_share_one_commit_and_get_a_response_each() {
     let journal = TestJournal::default();
     journal.0.lock().holds_commits = true;
-    let (handle, done, _tasks) = start_machine(&journal);
+    let Started {
+        handle,
+        done,
+        tasks: _tasks,
+        ..
+    } = start_machine(&journal);
     let commit = async {
         clock::sleep(Duration::from_secs(1)).await;
         let commits = std::mem::take(&mut journal.0.lock().commits);
@@ -189,7 +208,12 @@ async fn queued_events_share_one_commit_and_get_a_response_each() {
 #[tokio::test(start_paused = true)]
 async fn a_read_waits_for_earlier_writes_to_commit() {
     let journal = TestJournal::default();
-    let (handle, done, _tasks) = start_machine(&journal);
+    let Started {
+        handle,
+        done,
+        tasks: _tasks,
+        ..
+    } = start_machine(&journal);
     journal.0.lock().holds_commits = true;
     let mut add = Box::pin(handle.send(Event::Add(1)));
     let mut total = Box::pin(handle.send(Event::Total));
@@ -205,7 +229,11 @@ async fn a_read_waits_for_earlier_writes_to_commit() {
 #[tokio::test(start_paused = true)]
 async fn an_expired_timer_appends_records() {
     let journal = TestJournal::default();
-    let (handle, _done, _tasks) = start_machine(&journal);
+    let Started {
+        handle,
+        tasks: _tasks,
+        ..
+    } = start_machine(&journal);
     handle.send(Event::AddLater(5)).await.unwrap();
     clock::sleep(Duration::from_secs(6)).await;
     assert_eq!(handle.send(Event::Total).await, Ok(100));
@@ -214,7 +242,12 @@ async fn an_expired_timer_appends_records() {
 #[tokio::test(start_paused = true)]
 async fn losing_the_leadership_stops_the_machine_and_fails_all_callers() {
     let journal = TestJournal::default();
-    let (handle, done, _tasks) = start_machine(&journal);
+    let Started {
+        handle,
+        done,
+        tasks: _tasks,
+        ..
+    } = start_machine(&journal);
     journal.0.lock().holds_commits = true;
     let request = handle.clone();
     let lose = async {
@@ -231,25 +264,30 @@ async fn losing_the_leadership_stops_the_machine_and_fails_all_callers() {
 
 #[tokio::test(start_paused = true)]
 async fn stopping_all_tasks_stops_a_busy_machine() {
-    let (handle, _done, tasks) = start_machine(&TestJournal::default());
+    let Started { handle, tasks, .. } = start_machine(&TestJournal::default());
     tasks.stop_and_wait().await;
     assert_eq!(handle.send(Event::Total).await, Err(SendError::Stopped));
 }
 
 /// Starts an idle state machine whose journal never waits.
-async fn start_idle_machine() -> (Handle<Adder>, TestJournal, Tasks) {
+async fn start_idle_machine() -> Started {
     let journal = TestJournal::default();
     journal.0.lock().appends_immediately = true;
-    let (handle, _done, tasks) = start_machine(&journal);
-    assert_eq!(handle.send(Event::Add(1)).await, Ok(1));
+    let started = start_machine(&journal);
+    assert_eq!(started.handle.send(Event::Add(1)).await, Ok(1));
     // The task parks the driver after the first response.
     tokio::task::yield_now().await;
-    (handle, journal, tasks)
+    started
 }
 
 #[tokio::test(start_paused = true)]
 async fn an_idle_machine_runs_on_the_thread_of_its_caller() {
-    let (handle, journal, _tasks) = start_idle_machine().await;
+    let Started {
+        handle,
+        journal,
+        tasks: _tasks,
+        ..
+    } = start_idle_machine().await;
     for total in 2..5 {
         assert_eq!(handle.send(Event::Add(1)).now_or_never(), Some(Ok(total)));
     }
@@ -259,7 +297,12 @@ async fn an_idle_machine_runs_on_the_thread_of_its_caller() {
 
 #[tokio::test(start_paused = true)]
 async fn an_append_that_must_wait_is_left_to_the_task() {
-    let (handle, journal, _tasks) = start_idle_machine().await;
+    let Started {
+        handle,
+        journal,
+        tasks: _tasks,
+        ..
+    } = start_idle_machine().await;
     journal.0.lock().appends_immediately = false;
     let responses = tokio::join!(
         handle.send(Event::Add(1)),
@@ -272,7 +315,12 @@ async fn an_append_that_must_wait_is_left_to_the_task() {
 
 #[tokio::test(start_paused = true)]
 async fn responses_wait_for_their_commits_in_order() {
-    let (handle, journal, _tasks) = start_idle_machine().await;
+    let Started {
+        handle,
+        journal,
+        tasks: _tasks,
+        ..
+    } = start_idle_machine().await;
     journal.0.lock().holds_commits = true;
     let commit = async {
         clock::sleep(Duration::from_secs(1)).await;
@@ -291,7 +339,11 @@ async fn responses_wait_for_their_commits_in_order() {
 
 #[tokio::test(start_paused = true)]
 async fn a_timer_set_on_the_thread_of_a_caller_expires_in_time() {
-    let (handle, _journal, _tasks) = start_idle_machine().await;
+    let Started {
+        handle,
+        tasks: _tasks,
+        ..
+    } = start_idle_machine().await;
     assert_eq!(handle.send(Event::AddLater(9)).now_or_never(), Some(Ok(0)));
     tokio::task::yield_now().await;
     assert_eq!(handle.send(Event::AddLater(5)).now_or_never(), Some(Ok(0)));
@@ -309,7 +361,12 @@ async fn a_timer_set_on_the_thread_of_a_caller_expires_in_time() {
 
 #[tokio::test(start_paused = true)]
 async fn losing_the_leadership_on_the_thread_of_a_caller_stops_the_machine() {
-    let (handle, journal, _tasks) = start_idle_machine().await;
+    let Started {
+        handle,
+        journal,
+        tasks: _tasks,
+        ..
+    } = start_idle_machine().await;
     journal.0.lock().error = Some(NotAppended::LeadershipLost);
     assert_eq!(handle.send(Event::Add(1)).await, Err(SendError::Stopped));
     assert_eq!(handle.send(Event::Total).await, Err(SendError::Stopped));
@@ -318,7 +375,7 @@ async fn losing_the_leadership_on_the_thread_of_a_caller_stops_the_machine() {
 
 #[tokio::test(start_paused = true)]
 async fn a_panicking_machine_stops_the_node_but_not_its_caller() {
-    let (handle, _journal, tasks) = start_idle_machine().await;
+    let Started { handle, tasks, .. } = start_idle_machine().await;
     assert_eq!(handle.send(Event::Panic).await, Err(SendError::Stopped));
     tasks.stopped().await;
     assert_eq!(handle.send(Event::Total).await, Err(SendError::Stopped));
@@ -326,7 +383,7 @@ async fn a_panicking_machine_stops_the_node_but_not_its_caller() {
 
 #[tokio::test(start_paused = true)]
 async fn stopping_all_tasks_stops_an_idle_machine() {
-    let (handle, _journal, tasks) = start_idle_machine().await;
+    let Started { handle, tasks, .. } = start_idle_machine().await;
     tasks.stop_and_wait().await;
     assert_eq!(handle.send(Event::Total).await, Err(SendError::Stopped));
 }
@@ -336,7 +393,12 @@ async fn a_refused_append_costs_its_caller_an_error_and_changes_nothing() {
     let refused = Err(SendError::Refused(ErrorCode::NotCoordinator));
     // The first machine is run by its task, the second one by its callers.
     for is_quick in [false, true] {
-        let (handle, journal, _tasks) = start_idle_machine().await;
+        let Started {
+            handle,
+            journal,
+            tasks: _tasks,
+            ..
+        } = start_idle_machine().await;
         journal.0.lock().appends_immediately = is_quick;
         journal.refuses(ErrorCode::NotCoordinator);
         let replies = tokio::join!(
@@ -354,7 +416,12 @@ async fn a_refused_append_costs_its_caller_an_error_and_changes_nothing() {
 #[tokio::test(start_paused = true)]
 async fn only_divisible_records_are_split_into_batches() {
     for is_quick in [false, true] {
-        let (handle, journal, _tasks) = start_idle_machine().await;
+        let Started {
+            handle,
+            journal,
+            tasks: _tasks,
+            ..
+        } = start_idle_machine().await;
         journal.0.lock().appends_immediately = is_quick;
         let together = handle.send(Event::AddTogether(vec![1; 4])).await;
         let error = ErrorCode::UnknownServerError;
@@ -368,7 +435,12 @@ async fn only_divisible_records_are_split_into_batches() {
 
 #[tokio::test(start_paused = true)]
 async fn an_immediate_response_waits_for_no_commit() {
-    let (handle, journal, _tasks) = start_idle_machine().await;
+    let Started {
+        handle,
+        journal,
+        tasks: _tasks,
+        ..
+    } = start_idle_machine().await;
     journal.0.lock().holds_commits = true;
     let mut add = Box::pin(handle.send(Event::Add(1)));
     let second = Duration::from_secs(1);
@@ -386,7 +458,11 @@ async fn an_immediate_response_waits_for_no_commit() {
 async fn nothing_is_answered_before_the_replayed_records_are_committed() {
     let journal = TestJournal::default();
     journal.0.lock().holds_commits = true;
-    let (handle, _done, _tasks) = start_machine(&journal);
+    let Started {
+        handle,
+        tasks: _tasks,
+        ..
+    } = start_machine(&journal);
     let mut total = Box::pin(handle.send(Event::Total));
     let second = Duration::from_secs(1);
     assert!(clock::timeout(second, &mut total).await.is_err());

@@ -36,6 +36,13 @@ pub(super) enum Comparison {
     Waits(Duration),
 }
 
+/// A partition without a leader, with its topic.
+struct Leaderless<'a> {
+    key: PartitionKey,
+    topic: &'a Topic,
+    partition: &'a Partition,
+}
+
 impl ControllerState {
     /// Whether all running replicas can take part in a comparison, as far as that is known.
     pub(super) fn can_compare(&self, partition: &Partition) -> bool {
@@ -57,15 +64,19 @@ impl ControllerState {
         self.described_logs.update(heartbeat, &self.image);
         let id = heartbeat.broker_id;
         let mut leaderless = self.leaderless_partitions();
-        leaderless.retain(|(.., it)| self.can_compare(it));
+        leaderless.retain(|it| self.can_compare(it.partition));
         let is_due = !leaderless.is_empty() || !self.described_logs.waiting.is_empty();
-        let missing = leaderless.into_iter().filter(|(key, _, it)| {
-            it.replicas.contains(&id) && self.described_logs.of(id, *key, it).is_none()
+        let missing = leaderless.into_iter().filter(|it| {
+            it.partition.replicas.contains(&id)
+                && self.described_logs.of(id, it.key, it.partition).is_none()
         });
-        let wanted = missing.map(|((topic_id, index), _, it)| LeaderlessPartition {
-            topic_id,
-            index,
-            leader_epoch: it.leader_epoch,
+        let wanted = missing.map(|it| {
+            let (topic_id, index) = it.key;
+            LeaderlessPartition {
+                topic_id,
+                index,
+                leader_epoch: it.partition.leader_epoch,
+            }
         });
         let wanted = wanted.take(WANTED_MAX).collect();
         if is_due {
@@ -79,12 +90,18 @@ impl ControllerState {
         let mut records = Vec::new();
         let mut waiting = Vec::new();
         let mut delay = Duration::MAX;
-        for (key, topic, partition) in self.leaderless_partitions() {
+        for Leaderless {
+            key,
+            topic,
+            partition,
+        } in self.leaderless_partitions()
+        {
+            let (_, index) = key;
             let has_waited = self.described_logs.waiting.contains_key(&key);
             let since = *self.described_logs.waiting.get(&key).unwrap_or(&now);
             let election = self.election_for_topic(&topic.name);
             let comparison = if records.len() < MAX_ELECTIONS {
-                self.compare_logs(topic, key.1, election, now - since, now)
+                self.compare_logs(topic, index, election, now - since, now)
             } else {
                 Some(Comparison::Waits(Duration::ZERO))
             };
@@ -97,7 +114,7 @@ impl ControllerState {
                 // The partition has waited for a comparison that it no longer needs. No other event
                 // would elect a leader, so try an ordinary election now.
                 None if has_waited => {
-                    let change = self.build_partition_change(topic, key.1, partition, |it| {
+                    let change = self.build_partition_change(topic, index, partition, |it| {
                         it.election = election
                     });
                     let elected = change.filter(|it| it.leader.0 >= 0 && it.directories.is_none());
@@ -273,13 +290,19 @@ impl ControllerState {
     }
 
     /// The partitions without a leader, in a fixed order.
-    fn leaderless_partitions(&self) -> Vec<(PartitionKey, &Topic, &Partition)> {
+    fn leaderless_partitions(&self) -> Vec<Leaderless<'_>> {
         let found = self.last_replicas.partitions().filter_map(|key| {
-            let topic = self.image.topics.topic_by_id(key.0)?;
-            Some((key, &**topic, &**topic.partitions.get(&key.1)?))
+            let (topic_id, index) = key;
+            let topic = self.image.topics.topic_by_id(topic_id)?;
+            let partition = topic.partitions.get(&index)?;
+            Some(Leaderless {
+                key,
+                topic,
+                partition,
+            })
         });
-        let mut all = Vec::from_iter(found.filter(|(.., it)| !it.has_leader()));
-        all.sort_unstable_by_key(|it| it.0);
+        let mut all = Vec::from_iter(found.filter(|it| !it.partition.has_leader()));
+        all.sort_unstable_by_key(|it| it.key);
         all
     }
 }

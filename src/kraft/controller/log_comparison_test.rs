@@ -114,10 +114,38 @@ impl TestCluster {
             .map_err(|it| it.code)
     }
 
-    /// The leader, and the number of unclean elections.
-    fn outcome(&self) -> (i32, usize) {
+    fn outcome(&self) -> Outcome {
         let partition = self.partition("t", 0);
-        (partition.leader.0, partition.unclean_elections.len())
+        Outcome {
+            leader: partition.leader.0,
+            unclean_elections: partition.unclean_elections.len(),
+        }
+    }
+}
+
+/// The leader of the partition, and how many unclean elections its metadata lists.
+#[derive(Debug, PartialEq)]
+struct Outcome {
+    leader: i32,
+    unclean_elections: usize,
+}
+
+const STILL_LEADERLESS: Outcome = Outcome {
+    leader: -1,
+    unclean_elections: 0,
+};
+
+fn clean_election_of(leader: i32) -> Outcome {
+    Outcome {
+        leader,
+        unclean_elections: 0,
+    }
+}
+
+fn unclean_election_of(leader: i32) -> Outcome {
+    Outcome {
+        leader,
+        unclean_elections: 1,
     }
 }
 
@@ -139,7 +167,7 @@ fn the_best_log_that_continues_that_of_the_last_leader_wins() {
                     .map(|(id, log)| (cluster.registers(id), Some(log))),
             );
             cluster.runs(1, &brokers);
-            assert_eq!(cluster.outcome(), (leader, 1), "{logs:?}");
+            assert_eq!(cluster.outcome(), unclean_election_of(leader), "{logs:?}");
             cluster.check_reload();
         }
     }
@@ -162,7 +190,14 @@ fn no_loss_is_recorded_if_the_new_leader_has_proved_its_log_complete() {
                     heartbeat.complete_logs.push(proof.clone());
                 }
             });
-            assert_eq!(cluster.outcome(), (1, recorded), "{prover}, {epochs_ago}");
+            assert_eq!(
+                cluster.outcome(),
+                Outcome {
+                    leader: 1,
+                    unclean_elections: recorded
+                },
+                "{prover}, {epochs_ago}"
+            );
             cluster.check_reload();
         }
     }
@@ -174,9 +209,9 @@ fn a_broker_that_opens_its_logs_is_awaited_until_the_timeout() {
         let mut cluster = after_crash(new_cluster());
         let [one, two, three] = [1, 2, 3].map(|id| cluster.registers(id));
         cluster.runs(19, &[(one, Some(SHORT)), (two, Some(SHORT)), (three, None)]);
-        assert_eq!(cluster.outcome(), (-1, 0));
+        assert_eq!(cluster.outcome(), STILL_LEADERLESS);
         cluster.runs(2, &[(one, Some(SHORT)), (two, Some(SHORT)), (three, third)]);
-        assert_eq!(cluster.outcome(), (leader, 1));
+        assert_eq!(cluster.outcome(), unclean_election_of(leader));
     }
 }
 
@@ -198,10 +233,10 @@ fn a_broker_that_has_waited_for_the_end_of_its_old_session_is_awaited() {
         cluster.runs(2, &before[..2]);
         let mut running = Vec::from([1, 2].map(|id| (cluster.registers(id), Some(SHORT))));
         cluster.runs(1, &running);
-        assert_eq!(cluster.outcome(), (-1, 0));
+        assert_eq!(cluster.outcome(), STILL_LEADERLESS);
         running.extend(tries_again.then(|| (cluster.registers(3), Some(LONG))));
         cluster.runs(1, &running);
-        assert!(leaders.contains(&cluster.outcome().0), "{tries_again}");
+        assert!(leaders.contains(&cluster.outcome().leader), "{tries_again}");
     }
 }
 
@@ -211,7 +246,7 @@ fn beside_a_broker_of_kafka_the_last_leader_is_elected() {
     let [one, two] = [1, 2].map(|id| cluster.registers(id));
     cluster.runs(1, &[(one, Some(SHORT)), (two, Some(LONG))]);
     cluster.start_broker(3, -1);
-    assert_eq!(cluster.outcome(), (1, 1));
+    assert_eq!(cluster.outcome(), unclean_election_of(1));
 }
 
 #[test]
@@ -224,7 +259,7 @@ fn an_election_does_not_wait_for_a_starting_broker_of_kafka() {
     of_kafka.want_fence = true;
     cluster.send(of_kafka).unwrap();
     cluster.runs(1, &running);
-    assert_eq!(cluster.outcome(), (1, 1));
+    assert_eq!(cluster.outcome(), unclean_election_of(1));
 }
 
 #[test]
@@ -237,9 +272,9 @@ fn without_the_eligible_replica_only_an_operator_elects() {
         Err(ErrorCode::RequestTimedOut)
     );
     cluster.runs(30, &[(two, Some(LONG)), (three, Some(NEWER))]);
-    assert_eq!(cluster.outcome(), (-1, 0));
+    assert_eq!(cluster.outcome(), STILL_LEADERLESS);
     assert_eq!(cluster.elects_uncleanly(secs(0)), Ok(()));
-    assert_eq!(cluster.outcome(), (3, 1));
+    assert_eq!(cluster.outcome(), unclean_election_of(3));
 }
 
 #[test]
@@ -248,7 +283,7 @@ fn any_two_synced_replicas_elect_the_longer_log_cleanly() {
         let mut cluster = after_crash(new_cluster());
         let [first, second] = ids.map(|id| cluster.registers_synced(id, |_| {}));
         cluster.runs(11, &[(first, Some(LONG)), (second, Some(SHORT))]);
-        assert_eq!(cluster.outcome(), (ids[0], 0));
+        assert_eq!(cluster.outcome(), clean_election_of(ids[0]));
         cluster.check_reload();
     }
 }
@@ -264,14 +299,14 @@ fn a_synced_replica_that_returns_alone_waits_for_a_second_one_or_an_operator() {
         let snapshot = (cluster.registers_synced(first, |_| {}), Some(SHORT));
         let without_log = (cluster.registers(6 - first - second), Some((&[][..], -1)));
         cluster.runs(60, &[snapshot, without_log]);
-        assert_eq!(cluster.outcome(), (-1, 0));
+        assert_eq!(cluster.outcome(), STILL_LEADERLESS);
         if has_operator {
             assert_eq!(cluster.elects_uncleanly(secs(0)), Ok(()));
-            assert_eq!(cluster.outcome(), (first, 1));
+            assert_eq!(cluster.outcome(), unclean_election_of(first));
         } else {
             let intact = (cluster.registers_synced(second, |_| {}), Some(LONG));
             cluster.runs(1, &[snapshot, intact]);
-            assert_eq!(cluster.outcome(), (second, 0));
+            assert_eq!(cluster.outcome(), clean_election_of(second));
         }
     }
 }
@@ -284,7 +319,7 @@ fn beside_an_empty_disk_and_an_absent_replica_the_election_is_unclean() {
     let snapshot = (cluster.registers_synced(eligible[0].0, |_| {}), Some(SHORT));
     let without_log = (cluster.registers(eligible[1].0), Some((&[][..], -1)));
     cluster.runs(5, &[snapshot, without_log]);
-    assert_eq!(cluster.outcome(), (eligible[0].0, 1));
+    assert_eq!(cluster.outcome(), unclean_election_of(eligible[0].0));
 }
 
 #[test]
@@ -297,7 +332,7 @@ fn a_new_disk_counts_as_empty_before_its_broker_has_described_it() {
         it.directories = vec![DirectoryId(uuid(7000))]
     });
     cluster.runs(30, &[snapshot]);
-    assert_eq!(cluster.outcome(), (eligible[0].0, 1));
+    assert_eq!(cluster.outcome(), unclean_election_of(eligible[0].0));
 }
 
 #[test]
@@ -325,6 +360,6 @@ fn no_replica_stays_eligible_beside_a_leader_that_commits_alone() {
     cluster.story.reloads();
     let [two, one] = [2, 1].map(|id| cluster.registers_synced(id, |_| {}));
     cluster.runs(1, &[(one, Some(SHORT)), (two, Some(LONG))]);
-    assert_eq!(cluster.outcome(), (2, 0));
+    assert_eq!(cluster.outcome(), clean_election_of(2));
     assert_eq!(cluster.partition("t", 0).elr, []);
 }

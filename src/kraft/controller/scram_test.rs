@@ -31,6 +31,13 @@ fn upsertion(user: &str, mechanism: i8, iterations: i32) -> CredentialChange {
     }
 }
 
+#[derive(Debug, PartialEq)]
+struct Credential<'a> {
+    user: &'a str,
+    mechanism: i8,
+    iterations: i32,
+}
+
 impl TestCluster {
     /// Returns the error of each user, in the order of their names.
     fn change_credentials(&mut self, changes: &[CredentialChange]) -> Vec<Option<ErrorCode>> {
@@ -39,11 +46,14 @@ impl TestCluster {
         results.map(|(_, it)| it.err().map(|it| it.code)).collect()
     }
 
-    /// The user, mechanism and iterations of every credential.
-    fn credentials(&self) -> Vec<(&str, i8, i32)> {
+    fn credentials(&self) -> Vec<Credential<'_>> {
         let all = self.story.machine.image().scram.iter();
-        all.map(|it| (&*it.name, it.mechanism, it.iterations))
-            .collect()
+        all.map(|it| Credential {
+            user: &it.name,
+            mechanism: it.mechanism,
+            iterations: it.iterations,
+        })
+        .collect()
     }
 }
 
@@ -54,12 +64,33 @@ fn each_mechanism_of_a_user_is_set_replaced_and_deleted_alone() {
         let change = upsertion("ann", mechanism, iterations);
         assert_eq!(cluster.change_credentials(&[change]), [None]);
     }
-    assert_eq!(cluster.credentials(), [("ann", 1, 4096), ("ann", 2, 16384)]);
+    assert_eq!(
+        cluster.credentials(),
+        [
+            Credential {
+                user: "ann",
+                mechanism: 1,
+                iterations: 4096
+            },
+            Credential {
+                user: "ann",
+                mechanism: 2,
+                iterations: 16384
+            }
+        ]
+    );
     for expected in [None, Some(ResourceNotFound)] {
         let results = cluster.change_credentials(&[deletion("ann", 1)]);
         assert_eq!(results, [expected]);
     }
-    assert_eq!(cluster.credentials(), [("ann", 2, 16384)]);
+    assert_eq!(
+        cluster.credentials(),
+        [Credential {
+            user: "ann",
+            mechanism: 2,
+            iterations: 16384
+        }]
+    );
     cluster.check_reload();
 }
 
@@ -100,7 +131,14 @@ fn an_invalid_change_fails_only_for_its_user() {
         let mut cluster = new_cluster();
         let results = cluster.change_credentials(&[invalid, upsertion("bob", 1, 4096)]);
         assert_eq!(results, [Some(code), None]);
-        assert_eq!(cluster.credentials(), [("bob", 1, 4096)]);
+        assert_eq!(
+            cluster.credentials(),
+            [Credential {
+                user: "bob",
+                mechanism: 1,
+                iterations: 4096
+            }]
+        );
     }
 }
 
@@ -118,7 +156,14 @@ fn a_user_that_is_named_twice_stays_as_it_is() {
         let results = cluster.change_credentials(&[first, second, valid()]);
         assert_eq!(results, [Some(code)]);
     }
-    assert_eq!(cluster.credentials(), [("ann", 1, 4096)]);
+    assert_eq!(
+        cluster.credentials(),
+        [Credential {
+            user: "ann",
+            mechanism: 1,
+            iterations: 4096
+        }]
+    );
 }
 
 #[test]

@@ -165,7 +165,11 @@ impl<'a> Login<'a> {
             return Err(self.close(cause));
         }
         let exchanged = self.exchange(enabled, has_headers, previous.is_some());
-        let (framing, last_message, identity) = exchanged.await?;
+        let Accepted {
+            framing,
+            last_message,
+            identity,
+        } = exchanged.await?;
         let lifetime_ms = enabled.session_lifetime_ms(&identity);
         let lifetime = lifetime_ms.map(|ms| Duration::from_millis(ms.unsigned_abs()));
         let end = lifetime.and_then(|lifetime| clock::now().checked_add(lifetime));
@@ -244,7 +248,7 @@ impl<'a> Login<'a> {
         enabled: &'a EnabledMechanism,
         has_headers: bool,
         is_renewal: bool,
-    ) -> Result<(Framing, Vec<u8>, Identity), LoginFailure> {
+    ) -> Result<Accepted, LoginFailure> {
         let mut exchange = enabled.begin(&*self.authentication.stored);
         let (framing, rejection) = loop {
             let (framing, message) = self.read_message(has_headers).await?;
@@ -257,7 +261,13 @@ impl<'a> Login<'a> {
                 Step::Accepted(_, new) if is_renewal && new.principal != self.session.principal => {
                     break (framing, change_of_principal(&self.session.principal, &new));
                 }
-                Step::Accepted(message, identity) => return Ok((framing, message, identity)),
+                Step::Accepted(last_message, identity) => {
+                    return Ok(Accepted {
+                        framing,
+                        last_message,
+                        identity,
+                    });
+                }
                 Step::Rejected(rejection) => break (framing, rejection),
                 Step::RejectedAfterChallenge(challenge, rejection) => {
                     // The client may leave without an answer.
@@ -381,6 +391,13 @@ fn change_of_principal(old: &Principal, new: &Identity) -> Rejection {
     let message =
         format!("Cannot change principals during re-authentication from {before}: {after}");
     Rejection::with_open_cause(message).of_user(new.principal.name())
+}
+
+/// A login that has succeeded, and whose last message the server has yet to send.
+struct Accepted {
+    framing: Framing,
+    last_message: Vec<u8>,
+    identity: Identity,
 }
 
 /// Returns `None` unless the frame is a valid request of this type.

@@ -22,8 +22,12 @@ pub(super) struct LoginMemory {
     state: Mutex<State>,
 }
 
-/// The size of a message, and a number that is higher for newer ones.
-type Key = (usize, u64);
+/// Identifies a message. The order is by size, and then from the oldest to the newest.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+struct Key {
+    bytes: usize,
+    number: u64,
+}
 
 #[derive(Debug, Default)]
 struct State {
@@ -33,7 +37,10 @@ struct State {
 }
 
 /// An unfinished message, until it is dropped.
-pub(super) struct Charge<'a>(&'a LoginMemory, Key);
+pub(super) struct Charge<'a> {
+    memory: &'a LoginMemory,
+    key: Key,
+}
 
 impl LoginMemory {
     pub(super) fn new(capacity: usize) -> Self {
@@ -49,9 +56,12 @@ impl LoginMemory {
         // Any size fits beside some small messages.
         let bytes = bytes.min(self.capacity / 3 * 2);
         let mut state = self.state.lock();
-        state.used = state.used + bytes;
-        state.next_number = state.next_number + 1;
-        let key = (bytes, state.next_number);
+        state.used += bytes;
+        state.next_number += 1;
+        let key = Key {
+            bytes,
+            number: state.next_number,
+        };
         let now = clock::now();
         state.holders.insert(key, (now, session.clone()));
         let select = |is_overdue| {
@@ -60,7 +70,7 @@ impl LoginMemory {
         };
         let mut left = state.used;
         if left > self.capacity {
-            for ((bytes, _), (_, session)) in select(true).chain(select(false)) {
+            for (Key { bytes, .. }, (_, session)) in select(true).chain(select(false)) {
                 close(session, *bytes);
                 left -= bytes;
                 if left <= self.capacity {
@@ -68,7 +78,7 @@ impl LoginMemory {
                 }
             }
         }
-        Charge(self, key)
+        Charge { memory: self, key }
     }
 }
 
@@ -83,9 +93,9 @@ fn close(session: &Session, bytes: usize) {
 
 impl Drop for Charge<'_> {
     fn drop(&mut self) {
-        let mut state = self.0.state.lock();
-        state.used -= self.1.0;
-        let holder = state.holders.remove(&self.1);
+        let mut state = self.memory.state.lock();
+        state.used -= self.key.bytes;
+        let holder = state.holders.remove(&self.key);
         drop((state, holder));
     }
 }

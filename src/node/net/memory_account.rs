@@ -96,8 +96,13 @@ pub struct MemoryAccount {
     pub(super) closed: AtomicU64,
 }
 
-/// Whether a waiter is a client, and the order of its arrival.
-type Place = (bool, u64);
+/// The position of a waiter in a queue: nodes come before clients, and then the order of
+/// arrival counts.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+struct Place {
+    is_client: bool,
+    number: u64,
+}
 
 /// The state of an account, for metrics.
 #[derive(Clone, Copy, Debug)]
@@ -293,7 +298,11 @@ impl Reservation {
         let number = *this
             .number
             .get_or_insert_with(|| account.next_number.fetch_add(1, Relaxed));
-        let mut waiter = Waiter::join(&account, purpose(), (this.holder != Holder::NODES, number));
+        let place = Place {
+            is_client: this.holder != Holder::NODES,
+            number,
+        };
+        let mut waiter = Waiter::join(&account, purpose(), place);
         let mut check_at = now + CHECK_INTERVAL;
         let mut is_logged = now >= since + CHECK_INTERVAL;
         while !this.try_grow(total, waiter.purpose, waiter.is_first()) {

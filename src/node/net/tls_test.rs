@@ -71,10 +71,15 @@ async fn connect(client: TcpStream, config: Arc<ClientConfig>) -> io::Result<Tls
     TlsConnector::from(config).connect(name, client).await
 }
 
+struct Connected {
+    client: TlsStream<TcpStream>,
+    server: TcpStream,
+    /// The TLS state of the server.
+    transport: Transport,
+}
+
 /// Returns both sides of a TLS connection after its first response.
-async fn connected(
-    version: &'static SupportedProtocolVersion,
-) -> (TlsStream<TcpStream>, TcpStream, Transport) {
+async fn connected(version: &'static SupportedProtocolVersion) -> Connected {
     let (client, server) = connected_sockets().await;
     let config = listener_tls(&[]).server_config();
     let (client, accepted) = tokio::join!(
@@ -88,7 +93,11 @@ async fn connected(
         .await
         .unwrap();
     assert_eq!(client.read_u8().await.unwrap(), b'1');
-    (client, server, Transport::Tls(Box::new(tls)))
+    Connected {
+        client,
+        server,
+        transport: Transport::Tls(Box::new(tls)),
+    }
 }
 
 /// Why a listener refuses a client that sends these bytes and then waits.
@@ -242,7 +251,11 @@ async fn check_sending(version: &'static SupportedProtocolVersion) {
         })
     };
     let bytes = |content: &'static [u8]| Chunk::Bytes(content.into());
-    let (mut client, server, mut transport) = connected(version).await;
+    let Connected {
+        mut client,
+        server,
+        mut transport,
+    } = connected(version).await;
     let mut chunks: Chunks = vec![
         bytes(b"head"),
         slice(10, 2_000_000),
@@ -291,7 +304,11 @@ async fn data_is_received_into_buffers_of_any_size() {
 
 async fn check_receiving(version: &'static SupportedProtocolVersion, seed: u64) {
     println!("seed {seed}");
-    let (client, server, mut transport) = connected(version).await;
+    let Connected {
+        client,
+        server,
+        mut transport,
+    } = connected(version).await;
     let sent: Vec<u8> = (0..=250).cycle().take(2_000_000).collect();
     let (mut reading, mut writing) = tokio::io::split(client);
     let send = async {
@@ -329,7 +346,11 @@ async fn check_receiving(version: &'static SupportedProtocolVersion, seed: u64) 
 
 #[tokio::test]
 async fn a_forged_record_ends_the_connection_with_an_alert() {
-    let (mut client, server, mut transport) = connected(&TLS13).await;
+    let Connected {
+        mut client,
+        server,
+        mut transport,
+    } = connected(&TLS13).await;
     let forged = [&[23, 3, 3, 0, 20][..], &[0; 20]].concat();
     client.get_mut().0.write_all(&forged).await.unwrap();
     let mut error = io::Error::from(io::ErrorKind::WouldBlock);

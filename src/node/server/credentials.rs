@@ -8,7 +8,7 @@ use tokio::sync::watch;
 use barnabas_authentication::sasl::credentials::{
     DelegationToken, ScramCredential, StoredCredentials,
 };
-use barnabas_authentication::sasl::login::Login;
+use barnabas_authentication::sasl::login::{Login, ScramUser};
 use barnabas_config::bitnami_users::BitnamiUsers;
 use barnabas_config::options::Options;
 use barnabas_config::{BrokerConfig, ConfigError};
@@ -47,7 +47,7 @@ impl UsersOnDisk {
     ) -> Result<Self, barnabas_quorum::Fault> {
         let mut copy = MetadataCopy::read(Disk, dir)?;
         let own = own.and_then(Login::scram_user);
-        let own = own.map(|(mechanism, name, password)| user_record(mechanism, name, password));
+        let own = own.map(|it| user_record(it.mechanism, it.name, it.password));
         let added = if is_bootstrapped(&copy.image) {
             &[]
         } else {
@@ -136,7 +136,12 @@ pub(super) fn first_users(config: &BrokerConfig) -> Result<Vec<Record>, ConfigEr
 /// Adds the SCRAM user of a voter to the first records of a new cluster, unless they have it. The
 /// voters would otherwise elect a leader with that user, and refuse each other afterwards.
 pub(super) fn add_own_user(first_records: &mut Vec<Record>, own: Option<&Login>) {
-    let Some((mechanism, name, password)) = own.and_then(Login::scram_user) else {
+    let Some(ScramUser {
+        mechanism,
+        name,
+        password,
+    }) = own.and_then(Login::scram_user)
+    else {
         return;
     };
     let is_own = |record: &Record| matches!(record, Record::UserScramCredential(it) if it.name == name && it.mechanism == mechanism as i8);

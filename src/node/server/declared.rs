@@ -177,7 +177,7 @@ impl PendingTopics {
     }
 
     /// Returns the numbers of brokers with which the attempt has begun.
-    async fn attempt(&mut self) -> Result<(usize, usize), Fault> {
+    async fn attempt(&mut self) -> Result<BrokerCounts, Fault> {
         if !self.sources.is_empty() {
             let config = self.node.options.startup_config();
             let are_active = |image: &MetadataImage| are_peers_active(config, image);
@@ -312,7 +312,7 @@ impl Retries {
 async fn wait_for_registrations(node: &NodeServices, replicas: usize, is_variable: bool) {
     let config = node.options.startup_config();
     let image = node.metadata.borrow().image.clone();
-    let registered = broker_counts(&image).0;
+    let registered = broker_counts(&image).registered;
     let needed = config.dev_brokers.unwrap_or(replicas);
     if registered >= needed || image.partitions_on_broker(node.node_id).next().is_some() {
         return;
@@ -327,7 +327,10 @@ async fn wait_for_registrations(node: &NodeServices, replicas: usize, is_variabl
         needed,
         registered, limit_ms, "waiting for the brokers that declared topics need"
     );
-    wait_for(node, limit, |image| broker_counts(image).0 >= needed).await;
+    wait_for(node, limit, |image| {
+        broker_counts(image).registered >= needed
+    })
+    .await;
 }
 
 /// With a controller of Apache Kafka, the response arrives before the metadata.
@@ -358,18 +361,23 @@ async fn wait_for(
     }
 }
 
-/// The numbers of registered and of active brokers.
-fn broker_counts(image: &MetadataImage) -> (usize, usize) {
+#[derive(Clone, Copy, PartialEq, Eq)]
+struct BrokerCounts {
+    registered: usize,
+    active: usize,
+}
+
+fn broker_counts(image: &MetadataImage) -> BrokerCounts {
     let brokers = image.brokers.sorted();
-    (
-        brokers.len(),
-        brokers.iter().filter(|it| it.is_active()).count(),
-    )
+    BrokerCounts {
+        registered: brokers.len(),
+        active: brokers.iter().filter(|it| it.is_active()).count(),
+    }
 }
 
 /// If this node has both roles, the other voters probably have them too.
 fn are_peers_active(config: &BrokerConfig, image: &MetadataImage) -> bool {
-    let (registered, active) = broker_counts(image);
+    let BrokerCounts { registered, active } = broker_counts(image);
     let mut voters = config.voters.iter().filter(|_| config.roles.controller);
     registered == active && voters.all(|voter| image.brokers.is_active(NodeId(voter.id)))
 }

@@ -87,7 +87,11 @@ impl Node {
         let (checked, inputs) = check(config, dev.as_ref()).await?;
         // Opening is the first write, so it follows all that a wrong option or a level fails.
         let opened = dirs::open_directories(&checked.plan)?;
-        let (parts, quorum, mut route) = join_quorum(checked, &inputs, &opened, view, dev).await?;
+        let Joined {
+            parts,
+            quorum,
+            mut route,
+        } = join_quorum(checked, &inputs, &opened, view, dev).await?;
         let roles = parts.options.startup_config().roles;
         let listener_tasks = Tasks::new();
         let schemas = inputs
@@ -308,6 +312,13 @@ async fn check(
     Ok((checked, inputs))
 }
 
+/// A node whose metadata log runs, and whose roles have not started yet.
+struct Joined {
+    parts: NodeParts,
+    quorum: Quorum,
+    route: ControllerRoute,
+}
+
 /// Starts the threads and the metadata log, which both roles need.
 async fn join_quorum(
     checked: Checked,
@@ -315,7 +326,7 @@ async fn join_quorum(
     opened: &OpenedDirectories,
     view: Arc<NodeView>,
     dev: Option<DevParts>,
-) -> Result<(NodeParts, Quorum, ControllerRoute), Fault> {
+) -> Result<Joined, Fault> {
     let Checked {
         options,
         plan,
@@ -375,7 +386,11 @@ async fn join_quorum(
         local: None,
     };
     parts.view.controller_route.set(route.clone());
-    Ok((parts, quorum, route))
+    Ok(Joined {
+        parts,
+        quorum,
+        route,
+    })
 }
 
 /// Logs that the node has started. Returns the tasks that log its later events.

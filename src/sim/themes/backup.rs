@@ -16,6 +16,7 @@ use crate::cluster::{Cluster, REPLICATION_FACTOR};
 use crate::keyed_producer::{self, COMPACTED_TOPIC, TIERED_TOPIC};
 use crate::placed_topic::PlacedTopic;
 use crate::restored::{self, Restored};
+use crate::store::Changes;
 use crate::store::Health;
 use crate::tiered_topic::{self, poll};
 use crate::topics::TOPIC;
@@ -192,20 +193,20 @@ impl Watcher<'_> {
     async fn read_cuts(&self) {
         let store = &self.world.store;
         let key = Arc::new(Key::read(&self.config).unwrap());
-        let mut checked = (0, 0);
+        let mut checked = Changes::default();
         loop {
-            let (writes, deletions) = store.changes();
-            if (writes, deletions) != checked {
+            let changes = store.changes();
+            if changes != checked {
                 let objects = Objects(Arc::new(store.snapshot()));
                 self.read_kept_cuts(
                     &Archive {
                         objects,
                         key: key.clone(),
                     },
-                    deletions != checked.1,
+                    changes.deletions != checked.deletions,
                 )
                 .await;
-                checked = (writes, deletions);
+                checked = changes;
             }
             sleep_ms(100..=100).await;
         }
@@ -264,7 +265,7 @@ impl Watcher<'_> {
         let interval = Duration::from_millis(self.config.backup_interval_ms.try_into().unwrap());
         let intervals = if sim::one_in(10) { 12 } else { 2 };
         let mut quiet = 0;
-        let writes = || self.world.store.changes().0;
+        let writes = || self.world.store.changes().writes;
         while quiet < intervals {
             let before = writes();
             clock::sleep(interval).await;

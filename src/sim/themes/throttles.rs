@@ -63,19 +63,29 @@ async fn time_a_move(client: &mut Client, sides: &[&str]) {
     let one = brokers[0];
     let others = &brokers[1..=sim::pick(&[1, 3])];
     let other = |index: i32| others[usize::try_from(index).unwrap() % others.len()];
-    let path = |index| match sides {
-        [FOLLOWER] => (other(index), one),
-        _ => (one, other(index)),
+    let source_of = |index| {
+        if sides == [FOLLOWER] {
+            other(index)
+        } else {
+            one
+        }
     };
-    let sources: Vec<_> = (0..partitions).map(|index| path(index).0).collect();
+    let target_of = |index| {
+        if sides == [FOLLOWER] {
+            one
+        } else {
+            other(index)
+        }
+    };
+    let sources: Vec<_> = (0..partitions).map(source_of).collect();
     let bytes = fill_bulk_topic(client, &sources).await;
 
     let seconds = 8 + sim::below(8);
     let rate = (bytes / seconds).to_string();
     for side in sides {
         let pair = |index| match *side {
-            LEADER => format!("{index}:{}", path(index).0),
-            _ => format!("{index}:{}", path(index).1),
+            LEADER => format!("{index}:{}", source_of(index)),
+            _ => format!("{index}:{}", target_of(index)),
         };
         let pairs = (0..partitions).map(pair).collect::<Vec<_>>().join(",");
         let list = sim::pick(&["*", &pairs]);
@@ -94,11 +104,11 @@ async fn time_a_move(client: &mut Client, sides: &[&str]) {
     let implied = Duration::from_secs(seconds as u64);
     info!(bytes, ?implied, ?sides, "timing a move");
     for index in 0..partitions {
-        reassign(client, (BULK, index), Some(&[path(index).1])).await;
+        reassign(client, (BULK, index), Some(&[target_of(index)])).await;
     }
     clock::sleep(implied / 2).await;
     for index in 0..partitions {
-        let target = world.cluster.node(path(index).1);
+        let target = world.cluster.node(target_of(index));
         let copied = stored::stored_log(target, &format!("{BULK}-{index}")).len();
         let percent = 100 * copied * sources.len() / usize::try_from(BULK_BATCHES).unwrap();
         // Each log directory has its own fetcher, so one of three partitions may get half the rate.
@@ -108,7 +118,7 @@ async fn time_a_move(client: &mut Client, sides: &[&str]) {
             "unfair throttle: {BULK}-{index} has {percent} % after half of the time"
         );
     }
-    let has_ended = || (0..partitions).all(|it| has_replicas(&world, (BULK, it), &[path(it).1]));
+    let has_ended = || (0..partitions).all(|it| has_replicas(&world, (BULK, it), &[target_of(it)]));
     world.until("the end of the timed move", has_ended).await;
     let took = sim::elapsed() - began;
     assert!(

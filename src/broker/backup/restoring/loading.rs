@@ -152,10 +152,13 @@ impl Loader {
     ) -> Result<Self, Fault> {
         let restore = image.restore().ok_or(Fault::Malformed)?;
         let mut partitions = BTreeMap::new();
-        for (topic, index, _) in image
+        for assigned in image
             .partitions_on_broker(NodeId(config.node_id))
-            .filter(|it| restore.awaits_leader(it.2))
+            .filter(|it| restore.awaits_leader(it.registration))
         {
+            let topic = assigned.topic;
+            let index = assigned.index;
+
             partitions.insert(
                 (topic.id, index),
                 replicas.hosted_partition(topic.id, index)?,

@@ -28,6 +28,7 @@ use barnabas_metadata::image::MetadataImage;
 use barnabas_metadata::image::brokers::{EMPTY, LOST};
 use barnabas_metadata::image::topics;
 use barnabas_metadata::version::MetadataVersion;
+use barnabas_metadata::view::AssignedPartition;
 
 const LOGGER: &str = "barnabas::replica::dirs::lost_logs";
 
@@ -55,7 +56,9 @@ impl ReplicaManager {
         }
         let dirs = self.dirs.dirs();
         let partitions = image.partitions_on_broker(self.node);
-        for (topic, index, _) in partitions.filter(|(_, _, it)| it.replicas.len() > 1) {
+        for AssignedPartition { topic, index, .. } in
+            partitions.filter(|it| it.registration.replicas.len() > 1)
+        {
             let name = TopicPartition::new(topic.name.clone(), index);
             for dir in &dirs {
                 if let Err(fault) = dir.delete_if_segments_are_removed(&name, topic.id) {
@@ -71,7 +74,12 @@ impl ReplicaManager {
         if image.features.metadata_version() < MetadataVersion::DIRECTORIES {
             return;
         }
-        for (topic, index, registration) in image.partitions_on_broker(self.node) {
+        for AssignedPartition {
+            topic,
+            index,
+            registration,
+        } in image.partitions_on_broker(self.node)
+        {
             let name = TopicPartition::new(topic.name.clone(), index);
             let is_only_replica = registration.replicas.len() == 1;
             if !is_only_replica {

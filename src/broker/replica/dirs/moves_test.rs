@@ -33,7 +33,7 @@ use barnabas_os::tasks::Tasks;
 use barnabas_os::testkit::TempDir;
 use barnabas_protocol::records::build::BatchBuilder;
 use barnabas_protocol::records::compress::Codec;
-use barnabas_protocol::records::legacy::samples::{message, wrapper};
+use barnabas_protocol::records::legacy::samples::{Head, message, wrapper};
 
 pub(crate) const ME: NodeId = NodeId(1);
 pub(crate) const TOPIC: TopicId = TopicId(Uuid::ONE);
@@ -244,8 +244,18 @@ fn a_replica_moves_while_it_is_written_to() {
 fn batches_in_old_formats_are_moved_unchanged() {
     let dir = TempDir::new();
     let node = TestNode::start(dir.path(), None, 0);
-    let message =
-        |offset, magic| message((offset, magic, 0), 1000 + offset, Some(b"k"), Some(b"v"));
+    let message = |offset, magic| {
+        message(
+            Head {
+                offset,
+                magic,
+                attributes: 0,
+                timestamp: 1000 + offset,
+            },
+            Some(b"k"),
+            Some(b"v"),
+        )
+    };
     let relative = [message(0, 1), message(1, 1), message(2, 1)].concat();
     let absolute = [message(5, 0), message(9, 0)].concat();
     let old = [

@@ -9,7 +9,7 @@ use parking_lot::Mutex;
 
 use super::recovery_progress::RecoveryProgressLog;
 use crate::manager::ReplicaManager;
-use crate::metadata_updates::{RegisteredPartition, assigned_dir};
+use crate::metadata_updates::assigned_dir;
 use crate::partition::config;
 use barnabas_base::logging::{error, info, warn};
 use barnabas_base::{TopicId, TopicPartition};
@@ -76,14 +76,7 @@ impl ReplicaManager {
         let mut strays = self.delete_logs_of_deleted_topics(&is_deleted);
         strays.extend(self.set_aside_stray_logs(image));
         self.find_lost_logs(image, &strays);
-        let partitions: Vec<_> = image
-            .partitions_on_broker(self.node)
-            .map(|(topic, index, registration)| RegisteredPartition {
-                topic,
-                index,
-                registration,
-            })
-            .collect();
+        let partitions: Vec<_> = image.partitions_on_broker(self.node).collect();
         let is_clean = self
             .dirs
             .dirs()

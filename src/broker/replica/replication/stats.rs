@@ -3,6 +3,7 @@
 use std::sync::atomic::Ordering;
 
 use crate::manager::ReplicaManager;
+use barnabas_metadata::view::AssignedPartition;
 use barnabas_os::clock;
 
 /// The state of the replicas on this node. Only its leader counts a partition as under-replicated,
@@ -37,7 +38,12 @@ impl ReplicaManager {
             ..ReplicationStats::default()
         };
         let image = self.effective_image.borrow().clone();
-        for (topic, index, registration) in image.partitions_on_broker(self.node) {
+        for AssignedPartition {
+            topic,
+            index,
+            registration,
+        } in image.partitions_on_broker(self.node)
+        {
             stats.partitions += 1;
             let partition = self.partition(topic.id, index);
             let Some(partition) = partition.filter(|it| !it.is_offline()) else {

@@ -2,6 +2,7 @@
 //! one fetch under way to each broker. A record counts as consumed only after [`Consumer::advance`].
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::ops::Range;
 use std::time::{Duration, Instant};
 
 use futures_util::StreamExt;
@@ -212,9 +213,9 @@ impl Consumer {
     }
 
     /// The offsets that each partition has yet to fetch, once all of them are known.
-    pub(crate) fn ranges(&self) -> Option<Vec<(PartitionKey, i64, i64)>> {
+    pub(crate) fn ranges(&self) -> Option<Vec<(PartitionKey, Range<i64>)>> {
         let all = self.partitions.iter();
-        all.map(|(key, it)| Some((key.clone(), it.offset?, it.end_offset?)))
+        all.map(|(key, it)| Some((key.clone(), it.offset?..it.end_offset?)))
             .collect()
     }
 

@@ -35,17 +35,18 @@ pub async fn last_records(
     let mut window = i64::try_from(count).unwrap_or(i64::MAX);
     // Markers, aborted transactions and compaction leave offsets without a record.
     while count > 0 && !unread.is_empty() {
-        for (key, start, end) in &mut unread {
-            let from = end.saturating_sub(window).max(*start);
-            consumer.set_range(key, from, std::mem::replace(end, from));
+        for (key, range) in &mut unread {
+            let from = range.end.saturating_sub(window).max(range.start);
+            consumer.set_range(key, from, range.end);
+            range.end = from;
         }
         for (key, mut older) in read_to_end(&mut consumer, cluster, count).await? {
             let records = found.entry(key).or_default();
             older.append(records);
             *records = older;
         }
-        unread.retain(|(key, start, end)| {
-            start < end && found.get(key).map_or(0, VecDeque::len) < count
+        unread.retain(|(key, range)| {
+            !range.is_empty() && found.get(key).map_or(0, VecDeque::len) < count
         });
         window = window.saturating_mul(4);
     }

@@ -70,8 +70,19 @@ impl Link {
     }
 }
 
-/// The broker of a fetch, its link, and the outcome.
-type Fetched = (i32, Link, Result<ShareFetchResponse, ClientError>);
+/// A fetch that has ended, with the link that it has used.
+struct Fetched {
+    broker: i32,
+    link: Link,
+    response: Result<ShareFetchResponse, ClientError>,
+}
+
+/// The ids by which a broker identifies the share session of a member.
+#[derive(Clone, Copy)]
+struct SessionIds<'a> {
+    group_id: &'a str,
+    member_id: &'a str,
+}
 
 pub struct ShareConsumer {
     options: ShareOptions,
@@ -197,8 +208,12 @@ impl ShareConsumer {
     pub async fn close(&mut self, cluster: &mut Cluster) -> Result<(), ConsumerError> {
         // A broker that is silent must hold up neither the others nor the coordinator.
         let links = std::mem::take(&mut self.links).into_values().flatten();
-        let ids = (self.member.group_id.clone(), self.member.id.clone());
-        let ids = (ids.0.as_str(), ids.1.as_str());
+        let group_id = self.member.group_id.clone();
+        let member_id = self.member.id.clone();
+        let ids = SessionIds {
+            group_id: &group_id,
+            member_id: &member_id,
+        };
         let idle = join_all(links.map(|link| finish(ids, link)));
         let fetches = std::mem::take(&mut self.fetches).into_iter();
         let busy = join_all(fetches.map(|fetch| finish_after(ids, fetch)));
@@ -257,16 +272,20 @@ impl ShareConsumer {
             }
             self.fetches.push(Box::pin(async move {
                 let response = link.connection.call(&request).await;
-                (broker, link, response)
+                Fetched {
+                    broker,
+                    link,
+                    response,
+                }
             }));
             true
         });
         for link in unused {
-            self.is_confirmed &= finish(
-                (self.member.group_id.as_str(), self.member.id.as_str()),
-                link,
-            )
-            .await;
+            let ids = SessionIds {
+                group_id: &self.member.group_id,
+                member_id: &self.member.id,
+            };
+            self.is_confirmed &= finish(ids, link).await;
         }
     }
 
@@ -288,7 +307,12 @@ impl ShareConsumer {
         }
     }
 
-    fn receive(&mut self, (broker, mut link, response): Fetched) -> Result<(), ConsumerError> {
+    fn receive(&mut self, fetched: Fetched) -> Result<(), ConsumerError> {
+        let Fetched {
+            broker,
+            mut link,
+            response,
+        } = fetched;
         // A link that is not put back closes its connection, which ends its session.
         self.links.remove(&broker);
         self.is_confirmed &= link.has_delivered(&response);
@@ -366,10 +390,9 @@ fn may_pass(code: ErrorCode) -> bool {
         )
 }
 
-/// Ends a session with its last acknowledgements, and returns whether they are confirmed. `ids` are
-/// those of the group and the member.
-async fn finish(ids: (&str, &str), mut link: Link) -> bool {
-    let request = link.session.finish(ids.0, ids.1);
+/// Ends a session with its last acknowledgements, and returns whether they are confirmed.
+async fn finish(ids: SessionIds<'_>, mut link: Link) -> bool {
+    let request = link.session.finish(ids.group_id, ids.member_id);
     match link.connection.call(&request).await {
         _ if request.topics.is_empty() => true,
         Ok(response) => {
@@ -381,8 +404,8 @@ async fn finish(ids: (&str, &str), mut link: Link) -> bool {
 }
 
 /// Waits for a fetch, which may carry acknowledgements, and then ends its session.
-async fn finish_after(ids: (&str, &str), fetch: BoxFuture<'static, Fetched>) -> bool {
-    let (_, link, response) = fetch.await;
+async fn finish_after(ids: SessionIds<'_>, fetch: BoxFuture<'static, Fetched>) -> bool {
+    let Fetched { link, response, .. } = fetch.await;
     let is_delivered = link.has_delivered(&response);
     match response {
         Ok(response) => {

@@ -31,8 +31,8 @@ pub struct Subscriber {
 
 struct Group {
     member: GroupMember,
-    /// The interval of commits and the time of the next one; `None` without commits.
-    auto_commit: Option<(Duration, Instant)>,
+    /// `None` if offsets are not committed automatically.
+    auto_commit: Option<AutoCommit>,
     /// The offsets that the coordinator was last known to have.
     committed: BTreeMap<PartitionKey, NextOffset>,
     /// The positions before a rebalance with the ids of their topics, until the member has partitions again.
@@ -41,6 +41,13 @@ struct Group {
     assigned: Option<BTreeSet<PartitionKey>>,
     /// The failure of a heartbeat while the application was busy.
     failure: Option<ConsumerError>,
+}
+
+/// The interval of automatic commits, and the time of the next one.
+#[derive(Clone, Copy)]
+struct AutoCommit {
+    interval: Duration,
+    due: Instant,
 }
 
 impl Subscriber {
@@ -60,7 +67,10 @@ impl Subscriber {
         self.consumer.options.creates_topics &= member.names_its_topic();
         self.group = Some(Group {
             member,
-            auto_commit: commit_interval.map(|it| (it, clock::now() + it)),
+            auto_commit: commit_interval.map(|interval| AutoCommit {
+                interval,
+                due: clock::now() + interval,
+            }),
             committed: BTreeMap::new(),
             former: BTreeMap::new(),
             assigned: None,
@@ -95,7 +105,7 @@ impl Subscriber {
             {
                 return Ok(Step::Rebalancing);
             }
-            let next_commit = group.auto_commit.map_or(until, |(_, due)| due);
+            let next_commit = group.auto_commit.map_or(until, |it| it.due);
             until = until.min(next_commit).min(group.member.next_duty());
         }
         if !consumer.records().is_empty() || consumer.is_at_end() {
@@ -186,9 +196,12 @@ impl Group {
             self.assigned = Some(assigned).filter(|it| !it.is_empty());
         }
         self.take_over(cluster, consumer).await?;
-        if let Some((interval, _)) = self.auto_commit.filter(|(_, due)| clock::now() >= *due) {
+        if let Some(AutoCommit { interval, .. }) =
+            self.auto_commit.filter(|it| clock::now() >= it.due)
+        {
             let committed = self.commit(cluster, consumer).await;
-            self.auto_commit = Some((interval, clock::now() + interval.max(COMMIT_INTERVAL_MIN)));
+            let due = clock::now() + interval.max(COMMIT_INTERVAL_MIN);
+            self.auto_commit = Some(AutoCommit { interval, due });
             committed
                 .err()
                 .filter(|it| !it.is_temporary())

@@ -41,7 +41,10 @@ async fn init_producer_id(
         .with_producer_id(ProducerId(-1))
         .with_producer_epoch(-1);
     let response = call(cluster, id, &request, i16::MAX, |it| it.error_code).await?;
-    Ok((response.producer_id.0, response.producer_epoch))
+    Ok(Identity {
+        id: response.producer_id.0,
+        epoch: response.producer_epoch,
+    })
 }
 
 /// The transactions of one transactional id.
@@ -81,8 +84,8 @@ impl Transactions {
             .with_partitions(partitions.clone());
         let request = AddPartitionsToTxnRequest::default()
             .with_v3_and_below_transactional_id(TransactionalId(string(&self.id)))
-            .with_v3_and_below_producer_id(ProducerId(self.identity.0))
-            .with_v3_and_below_producer_epoch(self.identity.1)
+            .with_v3_and_below_producer_id(ProducerId(self.identity.id))
+            .with_v3_and_below_producer_epoch(self.identity.epoch)
             .with_v3_and_below_topics(vec![topic]);
         let first_error = |response: &AddPartitionsToTxnResponse| {
             let results = response
@@ -117,8 +120,8 @@ impl Transactions {
         }
         let request = EndTxnRequest::default()
             .with_transactional_id(TransactionalId(string(&self.id)))
-            .with_producer_id(ProducerId(self.identity.0))
-            .with_producer_epoch(self.identity.1)
+            .with_producer_id(ProducerId(self.identity.id))
+            .with_producer_epoch(self.identity.epoch)
             .with_committed(commits);
         call(cluster, Some(&self.id), &request, NEWEST_END_TXN, |it| {
             it.error_code

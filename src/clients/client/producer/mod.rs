@@ -16,7 +16,7 @@ mod producer;
 mod queue;
 mod record;
 
-pub use options::{Partitioner, ProducerOptions};
+pub use options::{Partitioner, ProducerOptions, TransactionOptions};
 pub use producer::Producer;
 pub use queue::FailedBatch;
 pub use record::{Headers, NewRecord};

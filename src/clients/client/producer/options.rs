@@ -10,8 +10,8 @@ pub struct ProducerOptions {
     pub acks: i16,
     /// Whether batches have a producer id, by which a broker recognizes a repeated one.
     pub is_idempotent: bool,
-    /// `transactional.id` and `transaction.timeout.ms`.
-    pub transactions: Option<(String, i32)>,
+    /// `None` for a producer without transactions.
+    pub transactions: Option<TransactionOptions>,
     pub compression: Compression,
     pub partitioner: Partitioner,
     /// The size in bytes at which a batch is complete, as `batch.size`.
@@ -30,6 +30,15 @@ pub struct ProducerOptions {
     /// The time to wait for the metadata of the topic, as `max.block.ms`.
     pub max_block: Duration,
     pub metadata_max_age: Duration,
+}
+
+/// The options of a transactional producer.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct TransactionOptions {
+    /// `transactional.id`.
+    pub id: String,
+    /// `transaction.timeout.ms`.
+    pub timeout_ms: i32,
 }
 
 /// How a record gets its partition.

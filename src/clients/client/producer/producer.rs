@@ -36,8 +36,7 @@ pub struct Producer {
     topic: String,
     topic_id: Uuid,
     options: ProducerOptions,
-    /// The leader and the batches of each partition.
-    partitions: Vec<(i32, Queue)>,
+    partitions: Vec<Partition>,
     metadata_expiry: Instant,
     connections: BTreeMap<i32, Connection>,
     transactions: Option<Transactions>,
@@ -47,6 +46,14 @@ pub struct Producer {
     sticky_bytes: u64,
     buffered_bytes: u64,
     has_full_partition: bool,
+}
+
+/// The leader of a partition, and the batches that wait to be sent there.
+#[derive(Debug, Default)]
+struct Partition {
+    /// The id of the broker, or -1 without a leader.
+    leader: i32,
+    queue: Queue,
 }
 
 impl Producer {
@@ -97,7 +104,7 @@ impl Producer {
             .filter(|_| self.options.partitioner == Partitioner::ByKey);
         let hash = key.map(|key| usize::try_from(murmur2(key) & 0x7fff_ffff).unwrap_or_default());
         let index = hash.unwrap_or(self.next_partition) % self.partitions.len();
-        let queue = &mut self.partitions[index].1;
+        let queue = &mut self.partitions[index].queue;
         let is_complete = queue.append(record, clock::wall_ms(), &self.options);
         self.has_full_partition |= is_complete && queue.len() >= self.options.in_flight_max;
         self.buffered_bytes += size;
@@ -122,7 +129,9 @@ impl Producer {
     fn choose_partition(&mut self, first: usize) {
         let count = self.partitions.len();
         let mut turn = (first..first + count).map(|it| it % count);
-        self.next_partition = turn.find(|it| self.partitions[*it].0 >= 0).unwrap_or(first);
+        self.next_partition = turn
+            .find(|it| self.partitions[*it].leader >= 0)
+            .unwrap_or(first);
     }
 
     fn choose_random_partition(&mut self) {
@@ -188,15 +197,15 @@ impl Producer {
         self.topic_id = topic.topic_id;
         // A topic that was created anew may have fewer partitions. Their batches expire.
         while self.partitions.len() > topic.partitions.len().max(1)
-            && self.partitions.pop_if(|it| it.1.is_empty()).is_some()
+            && self.partitions.pop_if(|it| it.queue.is_empty()).is_some()
         {}
         let count = self.partitions.len().max(topic.partitions.len());
         self.partitions.resize_with(count, Default::default);
-        self.partitions.iter_mut().for_each(|it| it.0 = -1);
+        self.partitions.iter_mut().for_each(|it| it.leader = -1);
         for listed in &topic.partitions {
             let index = usize::try_from(listed.partition_index).ok();
             if let Some(partition) = index.and_then(|it| self.partitions.get_mut(it)) {
-                partition.0 = listed.leader_id.0;
+                partition.leader = listed.leader_id.0;
             }
         }
         self.choose_partition(self.next_partition);
@@ -214,7 +223,7 @@ impl Producer {
         let mut failed = Vec::new();
         let mut backoff = self.backoff();
         let deadline = clock::now() + self.options.delivery_timeout;
-        while self.partitions.iter().any(|it| !it.1.is_empty()) {
+        while self.partitions.iter().any(|it| !it.queue.is_empty()) {
             let must_wait = match until(deadline, self.provide_identities()).await? {
                 Some(()) => self.send_round(deadline, &mut failed).await?,
                 None => true,
@@ -249,11 +258,11 @@ impl Producer {
     fn expire_batches(&mut self, failed: &mut Vec<FailedBatch>) {
         let topic = &self.topic;
         let ms = self.options.delivery_timeout.as_millis();
-        for (index, (_, queue)) in self
+        for (index, Partition { queue, .. }) in self
             .partitions
             .iter_mut()
             .enumerate()
-            .filter(|it| !it.1.1.is_empty())
+            .filter(|(_, it)| !it.queue.is_empty())
         {
             let count = queue.records_count();
             let message = format!(
@@ -266,16 +275,20 @@ impl Producer {
     /// Gives the queues a producer id, and adds their partitions to the transaction.
     async fn provide_identities(&mut self) -> Result<(), ClientError> {
         let cluster = &mut self.cluster;
-        if let (Some((id, timeout_ms)), None) = (&self.options.transactions, &self.transactions) {
-            self.transactions = Some(Transactions::init(cluster, id, *timeout_ms).await?);
+        if let Some(options) = &self.options.transactions
+            && self.transactions.is_none()
+        {
+            self.transactions =
+                Some(Transactions::init(cluster, &options.id, options.timeout_ms).await?);
         }
-        let lacks_identity =
-            |(_, queue): &(i32, Queue)| queue.identity.is_none() && !queue.is_empty();
+        let lacks_identity = |it: &Partition| it.queue.identity.is_none() && !it.queue.is_empty();
         let identity = match &mut self.transactions {
             Some(transactions) => {
-                let used = (0..).zip(&self.partitions).filter(|it| !it.1.1.is_empty());
+                let used = (0..)
+                    .zip(&self.partitions)
+                    .filter(|(_, it)| !it.queue.is_empty());
                 transactions
-                    .add_partitions(cluster, &self.topic, used.map(|it| it.0).collect())
+                    .add_partitions(cluster, &self.topic, used.map(|(index, _)| index).collect())
                     .await?;
                 Some(transactions.identity)
             }
@@ -284,7 +297,7 @@ impl Producer {
             }
             None => None,
         };
-        for (_, queue) in &mut self.partitions {
+        for Partition { queue, .. } in &mut self.partitions {
             queue.identity = queue.identity.or(identity);
         }
         Ok(())
@@ -298,9 +311,9 @@ impl Producer {
     ) -> Result<bool, ClientError> {
         let mut must_wait = false;
         let mut by_leader: BTreeMap<i32, Vec<(i32, Vec<Bytes>)>> = BTreeMap::new();
-        for (index, (leader, queue)) in (0..)
+        for (index, Partition { leader, queue }) in (0..)
             .zip(&mut self.partitions)
-            .filter(|it| !it.1.1.is_empty())
+            .filter(|(_, it)| !it.queue.is_empty())
         {
             match queue.next_batches(&self.options) {
                 Ok(_) if *leader < 0 => must_wait = true,
@@ -366,7 +379,7 @@ impl Producer {
                     outcome_of(responses.get(place), index).unwrap_or((without_response, None))
                 };
                 let outcomes = (0..batches.len()).map(outcome).collect();
-                let queue = &mut self.partitions[index.unsigned_abs() as usize].1;
+                let queue = &mut self.partitions[index.unsigned_abs() as usize].queue;
                 must_wait |= queue.complete(outcomes, &self.options, failed);
             }
         }
@@ -375,7 +388,11 @@ impl Producer {
 
     /// The n-th request has the n-th batch of each partition.
     fn requests(&self, partitions: &[(i32, Vec<Bytes>)]) -> Vec<ProduceRequest> {
-        let count = partitions.iter().map(|it| it.1.len()).max().unwrap_or(0);
+        let count = partitions
+            .iter()
+            .map(|(_, batches)| batches.len())
+            .max()
+            .unwrap_or(0);
         (0..count)
             .map(|place| self.request(partitions, place))
             .collect()
@@ -398,7 +415,7 @@ impl Producer {
             .with_partition_data(data.collect());
         let transactions = self.options.transactions.as_ref();
         ProduceRequest::default()
-            .with_transactional_id(transactions.map(|it| TransactionalId(string(&it.0))))
+            .with_transactional_id(transactions.map(|it| TransactionalId(string(&it.id))))
             .with_acks(self.options.acks)
             .with_timeout_ms(self.cluster.request_timeout_ms())
             .with_topic_data(vec![topic])

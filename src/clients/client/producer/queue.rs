@@ -12,7 +12,11 @@ use barnabas_protocol::records::build::BatchBuilder;
 use barnabas_protocol::records::record::Records;
 
 /// A producer id with its epoch.
-pub(crate) type Identity = (i64, i16);
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Identity {
+    pub(crate) id: i64,
+    pub(crate) epoch: i16,
+}
 
 /// The result of one attempt, with the message of the broker.
 pub(crate) type Outcome = (ErrorCode, Option<String>);
@@ -39,11 +43,17 @@ pub(crate) struct Queue {
 #[derive(Debug)]
 struct QueuedBatch {
     builder: BatchBuilder,
-    /// The sequence and the bytes, once it was sent.
-    encoded: Option<(i32, Bytes)>,
+    /// The batch as it was first sent, which a retry must repeat.
+    encoded: Option<EncodedBatch>,
     failures: u64,
     /// Whether an attempt may have stored it without an acknowledgement.
     may_be_stored: bool,
+}
+
+#[derive(Debug)]
+struct EncodedBatch {
+    base_sequence: i32,
+    bytes: Bytes,
 }
 
 impl From<BatchBuilder> for QueuedBatch {
@@ -105,17 +115,20 @@ impl Queue {
         for batch in self.batches.iter_mut().take(count) {
             if batch.encoded.is_none() {
                 let mut builder = batch.builder.clone();
-                if let Some((id, epoch)) = self.identity {
+                if let Some(Identity { id, epoch }) = self.identity {
                     builder = builder.producer(id, epoch, self.next_sequence);
                 }
                 if options.transactions.is_some() {
                     builder = builder.transactional();
                 }
-                batch.encoded = Some((self.next_sequence, builder.build()?.into()));
+                batch.encoded = Some(EncodedBatch {
+                    base_sequence: self.next_sequence,
+                    bytes: builder.build()?.into(),
+                });
                 self.next_sequence =
                     add_sequence(self.next_sequence, batch.builder.records_count());
             }
-            encoded.extend(batch.encoded.as_ref().map(|it| it.1.clone()));
+            encoded.extend(batch.encoded.as_ref().map(|it| it.bytes.clone()));
         }
         Ok(encoded)
     }
@@ -193,7 +206,13 @@ impl Queue {
                     self.number_from(0);
                 }
                 // The broker has refused all later batches for their gap.
-                (_, Some((sequence, _))) => self.number_from(sequence),
+                (
+                    _,
+                    Some(EncodedBatch {
+                        base_sequence: sequence,
+                        ..
+                    }),
+                ) => self.number_from(sequence),
             }
             break;
         }
@@ -236,7 +255,7 @@ fn new_batch(options: &ProducerOptions) -> BatchBuilder {
 /// Divides the records of a batch that was sent among two; `None` for a single record.
 fn split(sent: &QueuedBatch, options: &ProducerOptions) -> Option<[BatchBuilder; 2]> {
     let half = Some(sent.builder.records_count() / 2).filter(|it| *it > 0)?;
-    let batch = Batch::parse(&sent.encoded.as_ref()?.1).ok()?;
+    let batch = Batch::parse(&sent.encoded.as_ref()?.bytes).ok()?;
     let records = Records::decompress(&batch, u64::MAX).ok()?;
     let mut first = new_batch(options);
     let mut second = new_batch(options);
@@ -290,7 +309,11 @@ mod tests {
 
     const OK: ErrorCode = ErrorCode::None;
 
-    struct Story(Queue, ProducerOptions, Vec<FailedBatch>);
+    struct Story {
+        queue: Queue,
+        options: ProducerOptions,
+        failed: Vec<FailedBatch>,
+    }
 
     /// Four batches of two records, of which the first is stored.
     fn story(retries: u64) -> Story {
@@ -315,11 +338,15 @@ mod tests {
             ..NewRecord::default()
         };
         let mut queue = Queue {
-            identity: Some((7, 0)),
+            identity: Some(Identity { id: 7, epoch: 0 }),
             ..Queue::default()
         };
         (0..8).for_each(|_| _ = queue.append(&record, 1, &options));
-        let mut story = Story(queue, options, Vec::new());
+        let mut story = Story {
+            queue,
+            options,
+            failed: Vec::new(),
+        };
         assert_eq!(story.round(&[OK]), [0]);
         story
     }
@@ -327,9 +354,10 @@ mod tests {
     impl Story {
         /// Sends batches, answers them, and returns their sequences.
         fn round(&mut self, codes: &[ErrorCode]) -> Vec<i32> {
-            let sent = self.0.next_batches(&self.1).unwrap();
+            let sent = self.queue.next_batches(&self.options).unwrap();
             let outcomes = codes.iter().map(|it| (*it, None)).collect();
-            self.0.complete(outcomes, &self.1, &mut self.2);
+            self.queue
+                .complete(outcomes, &self.options, &mut self.failed);
             sent.iter()
                 .map(|it| Batch::parse(it).unwrap().header.base_sequence)
                 .collect()
@@ -344,7 +372,7 @@ mod tests {
             [2, 4, 6]
         );
         assert_eq!(story.round(&[OK, OK]), [4, 6]);
-        assert!(story.0.is_empty() && story.2.is_empty());
+        assert!(story.queue.is_empty() && story.failed.is_empty());
     }
 
     #[test]
@@ -364,7 +392,7 @@ mod tests {
         assert_eq!(story.round(&[OK; 3]), [2, 3, 5]);
         assert_eq!(
             story
-                .2
+                .failed
                 .iter()
                 .map(|it| it.records_count)
                 .collect::<Vec<_>>(),
@@ -378,7 +406,7 @@ mod tests {
         story.round(&[NetworkException; 3]);
         story.round(&[InvalidRecord; 3]);
         assert_eq!(
-            (story.2.len(), story.0.identity, story.0.len()),
+            (story.failed.len(), story.queue.identity, story.queue.len()),
             (3, None, 0)
         );
     }

@@ -19,6 +19,14 @@ pub struct Login {
     secret: Result<Secret, ConfigError>,
 }
 
+/// The credentials with which a SCRAM user logs in.
+#[derive(Clone, Copy)]
+pub struct ScramUser<'a> {
+    pub mechanism: scram::Mechanism,
+    pub name: &'a str,
+    pub password: &'a str,
+}
+
 enum Secret {
     Password {
         name: String,
@@ -76,8 +84,8 @@ impl Login {
         self.secret.as_ref().err()
     }
 
-    /// The mechanism, the name and the password, if this is the login of a SCRAM user.
-    pub fn scram_user(&self) -> Option<(scram::Mechanism, &str, &str)> {
+    /// The credentials of this login, if it is that of a SCRAM user.
+    pub fn scram_user(&self) -> Option<ScramUser<'_>> {
         let Ok(Secret::Password {
             name,
             password,
@@ -86,11 +94,11 @@ impl Login {
         else {
             return None;
         };
-        Some((
-            scram::Mechanism::from_name(self.mechanism.name())?,
+        Some(ScramUser {
+            mechanism: scram::Mechanism::from_name(self.mechanism.name())?,
             name,
             password,
-        ))
+        })
     }
 
     pub fn mechanism_name(&self) -> &'static str {
@@ -143,9 +151,9 @@ impl LoginExchange<'_> {
         match std::mem::replace(&mut self.0, State::Finished) {
             State::Introduced(introduced, password) => {
                 let answer = introduced.answer(response, password);
-                let (proof, signature) = answer.ok_or(LoginError::InvalidChallenge)?;
-                self.0 = State::Proved(signature);
-                Ok(Some(proof))
+                let answer = answer.ok_or(LoginError::InvalidChallenge)?;
+                self.0 = State::Proved(answer.expected_response);
+                Ok(Some(answer.message))
             }
             State::Proved(signature) => verify_slices_are_equal(response, &signature)
                 .map(|()| None)

@@ -61,8 +61,11 @@ impl Challenged {
         } else {
             find_user(mechanism, &first.name, stored)
         };
-        let (salt, iterations, expected) =
-            found.map_err(|cause| Rejection::because(cause).of_user(&first.name))?;
+        let Found {
+            salt,
+            iterations,
+            expected,
+        } = found.map_err(|cause| Rejection::because(cause).of_user(&first.name))?;
         let nonce = format!("{}{}", first.nonce, new_nonce());
         let challenge = format!("r={nonce},s={},i={iterations}", STANDARD.encode(salt));
         let state = Self {
@@ -88,7 +91,11 @@ impl Challenged {
     }
 
     fn verify(self, message: &[u8]) -> Result<(Vec<u8>, Identity), Rejection> {
-        let (without_proof, nonce, proof) = parse_final_message(message).ok_or_else(malformed)?;
+        let FinalMessage {
+            without_proof,
+            nonce,
+            proof,
+        } = parse_final_message(message).ok_or_else(malformed)?;
         // librdkafka before 2.6.1 repeats its own nonce in front. Kafka accepted that until 3.8, and
         // the proof covers the nonce of the server all the same.
         let without_repetition = nonce.strip_prefix(&self.nonce[..self.client_nonce_len]);
@@ -131,24 +138,40 @@ impl Challenged {
 pub(super) const UNKNOWN_USER: &str = "no user of this name has a credential for the mechanism";
 
 /// The salt and the iterations for a challenge, and what the proof must match.
-type Found = Result<(Vec<u8>, u32, Expected), &'static str>;
+struct Found {
+    salt: Vec<u8>,
+    iterations: u32,
+    expected: Expected,
+}
 
-fn find_user(mechanism: Mechanism, name: &str, stored: &dyn StoredCredentials) -> Found {
+fn find_user(
+    mechanism: Mechanism,
+    name: &str,
+    stored: &dyn StoredCredentials,
+) -> Result<Found, &'static str> {
     // Without any user there is no name to hide.
     let example = stored.any_user(mechanism).ok_or(UNKNOWN_USER)?;
     let invented = invent_salt(name, &example.salt, stored.cluster_id());
     Ok(match stored.user(mechanism, name) {
-        Some(user) => (user.salt, user.iterations, Expected::User(user.keys)),
-        None => (
-            invented,
-            example.iterations,
-            Expected::UnknownUser(example.keys),
-        ),
+        Some(user) => Found {
+            salt: user.salt,
+            iterations: user.iterations,
+            expected: Expected::User(user.keys),
+        },
+        None => Found {
+            salt: invented,
+            iterations: example.iterations,
+            expected: Expected::UnknownUser(example.keys),
+        },
     })
 }
 
 /// Token ids are random, so a refusal of the first message shows nothing that could be guessed.
-fn find_token(id: &str, stored: &dyn StoredCredentials, now_ms: i64) -> Found {
+fn find_token(
+    id: &str,
+    stored: &dyn StoredCredentials,
+    now_ms: i64,
+) -> Result<Found, &'static str> {
     let token = stored.token(id);
     let token =
         token.ok_or("no delegation token has this id, or delegation tokens are disabled")?;
@@ -166,7 +189,11 @@ fn find_token(id: &str, stored: &dyn StoredCredentials, now_ms: i64) -> Found {
             valid_until_ms: Some(token.expiry_ms),
         },
     };
-    Ok((id.into(), DEFAULT_ITERATIONS.get(), expected))
+    Ok(Found {
+        salt: id.into(),
+        iterations: DEFAULT_ITERATIONS.get(),
+        expected,
+    })
 }
 
 struct FirstMessage<'a> {
@@ -201,13 +228,24 @@ impl<'a> FirstMessage<'a> {
     }
 }
 
-/// Returns the text before the proof, the nonce and the proof.
-fn parse_final_message(message: &[u8]) -> Option<(&str, &str, Vec<u8>)> {
+/// The last message of a client.
+struct FinalMessage<'a> {
+    /// The text before the proof, which is part of what the proof signs.
+    without_proof: &'a str,
+    nonce: &'a str,
+    proof: Vec<u8>,
+}
+
+fn parse_final_message(message: &[u8]) -> Option<FinalMessage<'_>> {
     let (without_proof, proof) = str::from_utf8(message).ok()?.rsplit_once(",p=")?;
     let mut fields = without_proof.split(',');
     fields.next()?.strip_prefix("c=")?;
     let nonce = fields.next()?.strip_prefix("r=")?;
-    Some((without_proof, nonce, STANDARD.decode(proof).ok()?))
+    Some(FinalMessage {
+        without_proof,
+        nonce,
+        proof: STANDARD.decode(proof).ok()?,
+    })
 }
 
 fn malformed() -> Rejection {
@@ -219,6 +257,14 @@ pub(super) struct Introduced {
     mechanism: Mechanism,
     nonce: String,
     without_header: String,
+}
+
+/// A client's answer to the challenge of a server.
+pub(super) struct Answer {
+    /// The message with the proof.
+    pub(super) message: Vec<u8>,
+    /// The response that a server with the user's keys sends to that message.
+    pub(super) expected_response: Vec<u8>,
 }
 
 impl Introduced {
@@ -236,9 +282,8 @@ impl Introduced {
         (state, message.into_bytes())
     }
 
-    /// Returns the message with the proof, and the response that a server with the user's keys
-    /// sends. `None` if the challenge is invalid, or would make the proof weak or slow.
-    pub(super) fn answer(&self, challenge: &[u8], password: &str) -> Option<(Vec<u8>, Vec<u8>)> {
+    /// Returns `None` if the challenge is invalid, or would make the proof weak or slow.
+    pub(super) fn answer(&self, challenge: &[u8], password: &str) -> Option<Answer> {
         let challenge = str::from_utf8(challenge).ok()?;
         let mut fields = challenge.split(',');
         let nonce = fields.next()?.strip_prefix("r=")?;
@@ -255,10 +300,10 @@ impl Introduced {
         let mask = mechanism.sign(&keys.stored, signed.as_bytes());
         let proof = STANDARD.encode(xor(&mechanism.client_key(&salted), &mask));
         let signature = STANDARD.encode(mechanism.sign(&keys.server, signed.as_bytes()));
-        Some((
-            format!("{without_proof},p={proof}").into_bytes(),
-            format!("v={signature}").into_bytes(),
-        ))
+        Some(Answer {
+            message: format!("{without_proof},p={proof}").into_bytes(),
+            expected_response: format!("v={signature}").into_bytes(),
+        })
     }
 }
 
@@ -272,8 +317,8 @@ pub(super) fn check_password(
 ) -> Result<Identity, Rejection> {
     let (client, first) = Introduced::new(mechanism, name, stored.token(name).is_some());
     let (server, challenge) = Challenged::new(mechanism, &first, stored, now_ms)?;
-    let (last, _) = client.answer(&challenge, password).ok_or_else(malformed)?;
-    server.finish(&last).map(|(_, identity)| identity)
+    let answer = client.answer(&challenge, password).ok_or_else(malformed)?;
+    server.finish(&answer.message).map(|(_, identity)| identity)
 }
 
 fn new_nonce() -> String {
@@ -300,7 +345,9 @@ mod tests {
             nonce: own.to_owned(),
             without_header: format!("n=user,r={own}"),
         };
-        let (proof, expected) = client.answer(challenge.as_bytes(), "pencil").unwrap();
+        let answer = client.answer(challenge.as_bytes(), "pencil").unwrap();
+        let proof = answer.message;
+        let expected = answer.expected_response;
         assert!(proof.ends_with(b",p=dHzbZapWIk4jUhN+Ute9ytag9zjfMHgsqmmiz7AndVQ="));
         assert_eq!(expected, b"v=6rriTRBi23WpRR/wtup+mMhUZUn/dB5nLTJRsjl95G4=");
 

@@ -19,8 +19,10 @@ pub(super) struct Certificate<'a> {
     pub(super) subject: &'a [u8],
     /// The encoded name of the signer.
     pub(super) issuer: &'a [u8],
-    /// The first and the last second of validity, since 1970.
-    pub(super) valid_seconds: (i64, i64),
+    /// The first second of validity, since 1970.
+    pub(super) not_before: i64,
+    /// The last second of validity, since 1970.
+    pub(super) not_after: i64,
     /// The encoded SubjectPublicKeyInfo.
     pub(super) public_key: &'a [u8],
     /// The part that is signed.
@@ -51,7 +53,8 @@ impl<'a> Certificate<'a> {
         fields.sequence()?; // signature algorithm, repeated outside
         let issuer = fields.expect(asn1::SEQUENCE)?.encoding;
         let mut validity = fields.sequence()?;
-        let valid_seconds = (time(validity.value()?)?, time(validity.value()?)?);
+        let not_before = time(validity.value()?)?;
+        let not_after = time(validity.value()?)?;
         let subject = fields.expect(asn1::SEQUENCE)?.encoding;
         let public_key = fields.expect(asn1::SEQUENCE)?.encoding;
         let mut extensions = None;
@@ -65,7 +68,8 @@ impl<'a> Certificate<'a> {
             version,
             subject,
             issuer,
-            valid_seconds,
+            not_before,
+            not_after,
             public_key,
             signed_part: signed.encoding,
             signature_algorithm,

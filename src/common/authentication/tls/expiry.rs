@@ -30,7 +30,7 @@ pub(super) fn of_store<'a>(
     for certificate in certificates.filter_map(|it| Certificate::parse(it).ok()) {
         let subject = format_name(certificate.subject, ",").unwrap_or_default();
         let latest = by_subject.entry(subject).or_insert(i64::MIN);
-        *latest = certificate.valid_seconds.1.max(*latest);
+        *latest = certificate.not_after.max(*latest);
     }
     let expiry = |(subject, expires_at)| CertificateExpiry {
         store,

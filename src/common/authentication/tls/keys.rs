@@ -59,8 +59,8 @@ impl Keys {
         let now = clock::wall_ms() / 1000;
         for (alias, key) in &self.keys {
             let problem = match key.cert.first().map(|it| Certificate::parse(it)) {
-                Some(Ok(own)) if now < own.valid_seconds.0 => "is not valid yet",
-                Some(Ok(own)) if now > own.valid_seconds.1 => "has expired",
+                Some(Ok(own)) if now < own.not_before => "is not valid yet",
+                Some(Ok(own)) if now > own.not_after => "has expired",
                 Some(_) | None => continue,
             };
             warn!(

@@ -107,7 +107,12 @@ fn split_rule(text: &str) -> Result<(Option<Rule>, &str), InvalidRule> {
     if let Some(after) = text.strip_prefix("DEFAULT").and_then(skip_comma) {
         return Ok((Some(Rule::Default), after));
     }
-    let Some((pattern, template, after)) = split_replacement(text) else {
+    let Some(RuleText {
+        pattern,
+        template,
+        after,
+    }) = split_replacement(text)
+    else {
         let (rule, after) = split_at_comma(text);
         return match rule {
             "" => Ok((None, after)),
@@ -143,11 +148,22 @@ fn split_rule(text: &str) -> Result<(Option<Rule>, &str), InvalidRule> {
     Ok((Some(Rule::Replace(replacement)), after))
 }
 
-/// Splits `RULE:pattern/template/` into the pattern, the template and what follows.
-fn split_replacement(text: &str) -> Option<(&str, &str, &str)> {
+/// The parts of a text that begins with `RULE:pattern/template/`.
+struct RuleText<'a> {
+    pattern: &'a str,
+    template: &'a str,
+    /// The text after the second slash.
+    after: &'a str,
+}
+
+fn split_replacement(text: &str) -> Option<RuleText<'_>> {
     let (pattern, after) = split_at_slash(text.strip_prefix("RULE:")?)?;
     let (template, after) = split_at_slash(after)?;
-    Some((pattern, template, after))
+    Some(RuleText {
+        pattern,
+        template,
+        after,
+    })
 }
 
 /// Splits at the first slash that has no backslash before it.

@@ -264,7 +264,7 @@ impl Bags<'_> {
         let all = self.certificates.iter();
         let all = all.filter_map(|(_, der)| Some((der, Certificate::parse(der).ok()?)));
         let named = all.filter(|(_, it)| it.subject == issued.issuer);
-        let best = named.max_by_key(|(_, it)| (it.has_signed(&issued), it.valid_seconds.1));
+        let best = named.max_by_key(|(_, it)| (it.has_signed(&issued), it.not_after));
         best.map(|(der, _)| der)
     }
 }

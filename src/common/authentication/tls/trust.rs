@@ -260,10 +260,10 @@ fn candidates<'a>(
 
 fn check_validity(certificate: &Certificate<'_>, now: UnixTime) -> Result<(), Distrust> {
     let now = i64::try_from(now.as_secs()).unwrap_or(i64::MAX);
-    if now < certificate.valid_seconds.0 {
+    if now < certificate.not_before {
         return Err(Distrust::NotValidYet);
     }
-    if now > certificate.valid_seconds.1 {
+    if now > certificate.not_after {
         return Err(Distrust::Expired);
     }
     Ok(())

@@ -6,7 +6,7 @@ use super::build::BatchBuilder;
 use super::compress::{Codec, Compression};
 use super::control::ControlRecord;
 use super::legacy::LegacyBatch;
-use super::legacy::samples::{message, wrapper};
+use super::legacy::samples::{Head, message, wrapper};
 use super::record::{Records, validate_records};
 use barnabas_os::random::TestRng;
 
@@ -60,7 +60,18 @@ fn damaged_messages_are_refused_or_read() {
     let mut rng = TestRng(seed);
     for codec in [Codec::None, Codec::Gzip, Codec::Snappy, Codec::Lz4] {
         for magic in [0, 1] {
-            let inner = |offset| message((offset, magic, 0), 5, Some(b"key"), Some(&[b'v'; 90]));
+            let inner = |offset| {
+                message(
+                    Head {
+                        offset,
+                        magic,
+                        attributes: 0,
+                        timestamp: 5,
+                    },
+                    Some(b"key"),
+                    Some(&[b'v'; 90]),
+                )
+            };
             let good = if codec == Codec::None {
                 inner(7)
             } else {

@@ -486,13 +486,23 @@ fn validate_size_field(prefix: &[u8; LOG_OVERHEAD]) -> Result<(), BadMessages> {
 pub mod samples {
     use super::super::compress::{Codec, Compression};
 
+    /// The fields of a message that precede its key.
+    pub struct Head {
+        pub offset: i64,
+        pub magic: u8,
+        pub attributes: u8,
+        /// Format 0 does not encode it.
+        pub timestamp: i64,
+    }
+
     /// Encodes a message with the given fields.
-    pub fn message(
-        (offset, magic, attributes): (i64, u8, u8),
-        timestamp: i64,
-        key: Option<&[u8]>,
-        value: Option<&[u8]>,
-    ) -> Vec<u8> {
+    pub fn message(head: Head, key: Option<&[u8]>, value: Option<&[u8]>) -> Vec<u8> {
+        let Head {
+            offset,
+            magic,
+            attributes,
+            timestamp,
+        } = head;
         let mut body = vec![magic, attributes];
         if magic > 0 {
             body.extend(timestamp.to_be_bytes());
@@ -516,18 +526,38 @@ pub mod samples {
     pub fn wrapper((offset, magic): (i64, u8), codec: Codec, messages: &[u8]) -> Vec<u8> {
         let value = Compression::from(codec).compress(messages).unwrap();
         let codec = u8::try_from(codec.bits()).unwrap();
-        message((offset, magic, codec), 2000, None, Some(&value))
+        message(
+            Head {
+                offset,
+                magic,
+                attributes: codec,
+                timestamp: 2000,
+            },
+            None,
+            Some(&value),
+        )
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::super::compress::Compression;
-    use super::samples::{message, wrapper};
+    use super::samples::{Head, message, wrapper};
     use super::*;
 
     fn three_messages(magic: u8, base: i64) -> Vec<u8> {
-        let numbered = |n: i64| message((base + n, magic, 0), 100 - n, Some(b"k"), Some(b"v"));
+        let numbered = |n: i64| {
+            message(
+                Head {
+                    offset: base + n,
+                    magic,
+                    attributes: 0,
+                    timestamp: 100 - n,
+                },
+                Some(b"k"),
+                Some(b"v"),
+            )
+        };
         [numbered(0), numbered(1), numbered(5)].concat()
     }
 
@@ -559,7 +589,16 @@ mod tests {
                 [(40, -1), (41, -1), (45, -1)]
             );
         }
-        let alone = message((7, 1, 0), 9, None, None);
+        let alone = message(
+            Head {
+                offset: 7,
+                magic: 1,
+                attributes: 0,
+                timestamp: 9,
+            },
+            None,
+            None,
+        );
         assert_eq!(offsets_and_timestamps(&alone), [(7, 9)]);
     }
 
@@ -570,7 +609,16 @@ mod tests {
                 .compress(&three_messages(magic, 0))
                 .unwrap();
             packed[6] ^= 1;
-            let broken = message((5, magic, 3), 9, None, Some(&packed));
+            let broken = message(
+                Head {
+                    offset: 5,
+                    magic,
+                    attributes: 3,
+                    timestamp: 9,
+                },
+                None,
+                Some(&packed),
+            );
             let batch = LegacyBatch::parse(&broken).unwrap();
             let is_read = batch.messages(1 << 20).is_ok();
             assert_eq!(is_read, magic == 0);
@@ -579,7 +627,16 @@ mod tests {
 
     #[test]
     fn decompression_of_messages_stops_at_the_limit() {
-        let bomb = message((0, 1, 0), 9, Some(b"k"), Some(&vec![0; 20_000_000]));
+        let bomb = message(
+            Head {
+                offset: 0,
+                magic: 1,
+                attributes: 0,
+                timestamp: 9,
+            },
+            Some(b"k"),
+            Some(&vec![0; 20_000_000]),
+        );
         let bytes = wrapper((0, 1), Codec::Gzip, &bomb);
         assert!(bytes.len() < 100_000);
         let batch = LegacyBatch::parse(&bytes).unwrap();

@@ -35,9 +35,15 @@ type Evaluated = BTreeSet<usize>;
 struct Validator<'a> {
     documents: Documents<'a>,
     budget: &'a Budget,
-    /// Each with a bound of its size.
-    patterns: HashMap<&'a str, (Regex, usize)>,
+    /// The regular expressions that were compiled so far, by their text.
+    patterns: HashMap<&'a str, CompiledPattern>,
     depth: usize,
+}
+
+struct CompiledPattern {
+    regex: Regex,
+    /// An upper bound of the size of `regex`.
+    bytes: usize,
 }
 
 impl<'a> Validator<'a> {
@@ -359,17 +365,18 @@ impl<'a> Validator<'a> {
             let built = [1 << 10, 16 << 10, PATTERN_BYTES_MAX]
                 .into_iter()
                 .find_map(build);
-            let built = built.ok_or_else(|| {
+            let (regex, bytes) = built.ok_or_else(|| {
                 Invalid::Other(format!(
                     "the pattern {} is not supported",
                     shortened(pattern)
                 ))
             })?;
             // A match keeps the positions of all groups for each state.
-            self.budget.spend(built.1 / 8 * built.0.captures_len())?;
-            self.patterns.insert(pattern, built);
+            self.budget.spend(bytes / 8 * regex.captures_len())?;
+            self.patterns
+                .insert(pattern, CompiledPattern { regex, bytes });
         }
-        let (regex, bytes) = &self.patterns[pattern];
+        let CompiledPattern { regex, bytes } = &self.patterns[pattern];
         self.budget.spend((bytes >> 10) * text.len())?;
         Ok(regex.is_match(text))
     }

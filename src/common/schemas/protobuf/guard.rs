@@ -73,8 +73,10 @@ fn token_length(text: &str) -> usize {
 struct Seen {
     tokens: usize,
     nesting: usize,
-    /// The bytes and the dots of the words since the last punctuation.
-    name: (usize, usize),
+    /// The bytes in the words of the current name, which began after the last punctuation.
+    name_bytes: usize,
+    /// The dots between these words.
+    name_dots: usize,
     /// The commas of the current statement, if it lists extension ranges.
     ranges: Option<usize>,
 }
@@ -84,10 +86,13 @@ impl Seen {
     fn count(&mut self, token: &str) -> Option<&'static str> {
         match token.as_bytes()[0] {
             b' ' | b'\t' | b'\r' | b'\n' | 11 | 12 => return None,
-            b'.' => self.name.1 += 1,
+            b'.' => self.name_dots += 1,
             b'(' | b')' => {}
-            b'0'..=b'9' | b'a'..=b'z' | b'A'..=b'Z' | b'_' => self.name.0 += token.len(),
-            _ => self.name = (0, 0),
+            b'0'..=b'9' | b'a'..=b'z' | b'A'..=b'Z' | b'_' => self.name_bytes += token.len(),
+            _ => {
+                self.name_bytes = 0;
+                self.name_dots = 0;
+            }
         }
         match token {
             "[" if self.ranges.take() > Some(RANGES_WITH_OPTIONS_MAX) => {
@@ -105,7 +110,7 @@ impl Seen {
             Some("the file has too many tokens")
         } else if self.nesting > NESTING_MAX {
             Some("the file is nested too deeply")
-        } else if self.name.0 > NAME_BYTES_MAX || self.name.1 > NESTING_MAX {
+        } else if self.name_bytes > NAME_BYTES_MAX || self.name_dots > NESTING_MAX {
             Some("a name is too long")
         } else {
             None

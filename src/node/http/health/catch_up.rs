@@ -20,7 +20,7 @@ impl CatchUp {
         let all = || {
             image
                 .partitions_on_broker(node)
-                .map(|(topic, index, _)| (topic.id, index))
+                .map(|it| (it.topic.id, it.index))
                 .collect()
         };
         let mut behind = PartitionList::default();

@@ -34,7 +34,7 @@ pub(super) struct PartitionList {
 /// The other brokers that are in sync in a partition of `node`.
 pub(super) fn peers(image: &MetadataImage, node: NodeId) -> BTreeSet<NodeId> {
     let partitions = image.partitions_on_broker(node);
-    let in_sync = partitions.flat_map(|(_, _, partition)| partition.isr.iter().copied());
+    let in_sync = partitions.flat_map(|it| it.registration.isr.iter().copied());
     in_sync.filter(|id| *id != node).collect()
 }
 

@@ -177,14 +177,21 @@ mod tests {
     use barnabas_base::Uuid;
     use barnabas_metadata::record::{Record, RegisterBrokerRecord, RegisterControllerRecord};
 
-    /// Voter 1 leads. Each voter has a log end offset, a last fetch and a last time of being caught up.
-    fn description(voters: &[(i64, i64, i64)]) -> Description {
+    #[derive(Clone, Copy)]
+    struct Seen {
+        end_offset: i64,
+        fetched_ms: i64,
+        caught_up_ms: i64,
+    }
+
+    /// Describes a quorum with these voters, of which the first is the leader.
+    fn description(voters: &[Seen]) -> Description {
         let voters = (1..).zip(voters).map(|(id, it)| ReplicaProgress {
             id: NodeId(id),
             directory: DirectoryId::UNASSIGNED,
-            log_end_offset: it.0,
-            last_fetch_ms: it.1,
-            last_caught_up_ms: it.2,
+            log_end_offset: it.end_offset,
+            last_fetch_ms: it.fetched_ms,
+            last_caught_up_ms: it.caught_up_ms,
         });
         Description {
             leader: NodeId(1),
@@ -195,12 +202,38 @@ mod tests {
 
     #[test]
     fn a_voter_counts_only_if_it_acknowledges_the_committed_log_during_the_check() {
-        let first = description(&[(50, 100, 100); 5]);
-        let leader = (60, 200, 200);
-        let idle = (-1, 150, 150);
-        let busy = (55, 150, 90);
-        let killed = (50, 100, 100);
-        let lagging = (49, 150, -1);
+        let first = description(
+            &[Seen {
+                end_offset: 50,
+                fetched_ms: 100,
+                caught_up_ms: 100,
+            }; 5],
+        );
+        let leader = Seen {
+            end_offset: 60,
+            fetched_ms: 200,
+            caught_up_ms: 200,
+        };
+        let idle = Seen {
+            end_offset: -1,
+            fetched_ms: 150,
+            caught_up_ms: 150,
+        };
+        let busy = Seen {
+            end_offset: 55,
+            fetched_ms: 150,
+            caught_up_ms: 90,
+        };
+        let killed = Seen {
+            end_offset: 50,
+            fetched_ms: 100,
+            caught_up_ms: 100,
+        };
+        let lagging = Seen {
+            end_offset: 49,
+            fetched_ms: 150,
+            caught_up_ms: -1,
+        };
         let voters = Voters::compare(&first, &description(&[leader, idle, busy, killed, lagging]));
         assert_eq!(voters.current, [1, 2, 3].map(NodeId));
         assert_eq!(voters.missing, [4, 5].map(NodeId));
@@ -226,7 +259,15 @@ mod tests {
             image.replay(&Record::from(broker)).unwrap();
             image.replay(&Record::from(controller)).unwrap();
         }
-        let [first, last] = [100, 200].map(|ms| description(&[(50, ms, ms); 3]));
+        let [first, last] = [100, 200].map(|ms| {
+            description(
+                &[Seen {
+                    end_offset: 50,
+                    fetched_ms: ms,
+                    caught_up_ms: ms,
+                }; 3],
+            )
+        });
         let mut voters = Voters::compare(&first, &last);
         voters.exclude_stopping(&image);
         assert_eq!(voters.missing, [NodeId(2)]);

@@ -20,12 +20,30 @@ const LAG_FLOOR: f64 = 10_000.0;
 /// What decides whether something is listed.
 pub(super) struct Candidate<K> {
     pub(super) key: K,
-    /// Its bytes of traffic so far.
+    /// The bytes that were written and read so far.
     pub(super) traffic: u64,
-    /// Decides among those without recent traffic: whether it is a leader, then its size.
-    pub(super) precedence: (bool, u64),
+    /// Decides among candidates without recent traffic.
+    pub(super) precedence: Precedence,
     /// Up to half of the places go to those in trouble first.
     pub(super) is_troubled: bool,
+}
+
+/// Orders candidates of equal traffic: leaders come before the others, and then the larger ones.
+#[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Precedence {
+    pub(super) is_leader: bool,
+    /// The size in bytes, or another measure of importance.
+    pub(super) weight: u64,
+}
+
+impl Precedence {
+    /// The precedence of a candidate that is no replica, and so never a leader.
+    pub(super) fn by_weight(weight: u64) -> Self {
+        Self {
+            is_leader: false,
+            weight,
+        }
+    }
 }
 
 /// The recent traffic of the candidates of the last scrape, if they were too many.
@@ -67,21 +85,28 @@ impl<K: Hash + Ord> Ranking<K> {
         let decay = 0.5_f64.powf(elapsed.div_duration_f64(HALF_LIFE));
         let scored = items.iter().map(describe).enumerate().map(|(at, it)| {
             let known = before.scores.get(&it.key).copied().unwrap_or_default();
-            (at, known.after(decay, it.traffic), it)
+            Scored {
+                position: at,
+                score: known.after(decay, it.traffic),
+                candidate: it,
+            }
         });
         let scored: Vec<_> = scored.collect();
-        let troubled = best(scored.iter().filter(|(_, _, it)| it.is_troubled), cap / 2);
+        let troubled = best(scored.iter().filter(|it| it.candidate.is_troubled), cap / 2);
         let mut is_listed = vec![false; items.len()];
         let mut places = cap;
-        for (at, _, _) in troubled.into_iter().chain(best(scored.iter(), cap)) {
-            if places > 0 && !std::mem::replace(&mut is_listed[*at], true) {
+        for chosen in troubled.into_iter().chain(best(scored.iter(), cap)) {
+            if places > 0 && !std::mem::replace(&mut is_listed[chosen.position], true) {
                 places -= 1;
             }
         }
         self.updated = Some(now);
-        for (at, score, it) in scored.into_iter().filter(|(_, score, _)| score.traffic > 0) {
-            let is_listed = is_listed[at];
-            self.scores.insert(it.key, Score { is_listed, ..score });
+        for it in scored.into_iter().filter(|it| it.score.traffic > 0) {
+            let score = Score {
+                is_listed: is_listed[it.position],
+                ..it.score
+            };
+            self.scores.insert(it.candidate.key, score);
         }
         let listed = items.into_iter().zip(is_listed).filter(|(_, is)| *is);
         listed.map(|(item, _)| item).collect()
@@ -89,13 +114,21 @@ impl<K: Hash + Ord> Ranking<K> {
 }
 
 /// A candidate with its position among the items.
-type Scored<K> = (usize, Score, Candidate<K>);
+struct Scored<K> {
+    position: usize,
+    score: Score,
+    candidate: Candidate<K>,
+}
 
 /// The `count` candidates with the highest ranks, in that order. The others are not sorted.
 fn best<'a, K: Ord>(all: impl Iterator<Item = &'a Scored<K>>, count: usize) -> Vec<&'a Scored<K>> {
     // Floats that are not negative have the order of their bits.
-    let ranked = Vec::from_iter(all.map(|it| ((it.1.rank().to_bits(), it.2.precedence), it)));
-    let key = |at: usize| (Reverse(ranked[at].0), &ranked[at].1.2.key);
+    let rank = |it: &Scored<K>| (it.score.rank().to_bits(), it.candidate.precedence);
+    let ranked = Vec::from_iter(all.map(|it| (rank(it), it)));
+    let key = |at: usize| {
+        let (rank, scored) = ranked[at];
+        (Reverse(rank), &scored.candidate.key)
+    };
     let best = least_positions(ranked.len(), count, &|a, b| key(a).cmp(&key(b)));
     best.into_iter().map(|at| ranked[at].1).collect()
 }
@@ -209,7 +242,7 @@ mod tests {
         ranking.choose(now, 2, (0..totals.len()).collect(), |at| Candidate {
             key: *at,
             traffic: totals[*at],
-            precedence: (false, 0),
+            precedence: Precedence::default(),
             is_troubled: *at >= troubled,
         })
     }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Instant;
 
-use super::busiest::{Candidate, Ranking};
+use super::busiest::{Candidate, Precedence, Ranking};
 use super::exposition::{Exposition, LabelValue};
 use super::table::{Kind, Metric};
 use barnabas_api_common::state::client_metrics::{ClientMetrics, InstanceSeries};
@@ -79,7 +79,7 @@ fn busiest_names(
         Candidate {
             key,
             traffic: bytes.iter().map(|it| it.load(Ordering::Relaxed)).sum(),
-            precedence: (false, age.as_millis().try_into().unwrap_or(u64::MAX)),
+            precedence: Precedence::by_weight(age.as_millis().try_into().unwrap_or(u64::MAX)),
             is_troubled: false,
         }
     });

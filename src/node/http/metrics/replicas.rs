@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use super::busiest::{Candidate, Ranking};
+use super::busiest::{Candidate, Precedence, Ranking};
 use super::caps::Caps;
 use super::exposition::{Exposition, LabelValue, Sample};
 use super::table::Metric;
@@ -76,7 +76,7 @@ impl ReplicaMetrics {
             .choose(now, caps.topics, topics, |(_, sums)| Candidate {
                 key: sums.id,
                 traffic: sums.traffic.client_bytes(),
-                precedence: (false, sums.size),
+                precedence: Precedence::by_weight(sums.size),
                 is_troubled: false,
             });
         for (name, sums) in listed {
@@ -246,7 +246,10 @@ impl Replica {
         Candidate {
             key: (self.partition.topic_id, self.partition.name.partition),
             traffic: self.traffic.client_bytes(),
-            precedence: (self.is_leader, self.size),
+            precedence: Precedence {
+                is_leader: self.is_leader,
+                weight: self.size,
+            },
             is_troubled: self.is_under_replicated() || self.has_late_transaction,
         }
     }

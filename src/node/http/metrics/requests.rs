@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
-use super::busiest::{Candidate, Ranking};
+use super::busiest::{Candidate, Precedence, Ranking};
 use super::exposition::{Exposition, LabelValue, Sample};
 use super::recent::Readings;
 use super::table::Metric;
@@ -61,7 +61,7 @@ pub(super) fn collect_clients(
     let listed = ranking.choose(now, cap, clients, |client| Candidate {
         key: client.name.clone(),
         traffic: read(&client.bytes_in) + read(&client.bytes_out),
-        precedence: (false, 0),
+        precedence: Precedence::default(),
         is_troubled: read(&client.throttle_ms) > 0,
     });
     for client in listed {

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Instant;
 
-use super::busiest::{Candidate, Ranking};
+use super::busiest::{Candidate, Precedence, Ranking};
 use super::caps::Caps;
 use super::exposition::{Exposition, LabelValue, Sample};
 use super::table::Metric;
@@ -80,7 +80,7 @@ impl TieredMetrics {
         let candidate = |(name, sums): &(Arc<str>, Sums)| Candidate {
             key: name.clone(),
             traffic: sums.counts.get(Counter::CopyBytes) + sums.counts.get(Counter::FetchBytes),
-            precedence: (false, sums.led.remote.bytes),
+            precedence: Precedence::by_weight(sums.led.remote.bytes),
             is_troubled: sums.led.overdue_bytes > 0,
         };
         let topics = Vec::from_iter(topics);

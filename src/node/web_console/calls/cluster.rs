@@ -103,14 +103,19 @@ fn to_json(ctx: &Context, sample: &Sample, time: i64, warnings: Vec<String>) -> 
                 .iter()
                 .for_each(|id| *leaders.entry(*id).or_default() += 1);
             if it.leader.is_none() || is_under_replicated(it) {
-                troubled.push((name, index, it));
+                troubled.push(Troubled {
+                    topic: name,
+                    index: *index,
+                    state: it,
+                });
             }
         }
     }
-    troubled.sort_by_cached_key(|it| !is_below_minimum(ctx, it.0, it.2));
-    let (offline, behind): (Vec<_>, Vec<_>) = troubled.iter().partition(|it| it.2.leader.is_none());
+    troubled.sort_by_cached_key(|it| !is_below_minimum(ctx, it.topic, it.state));
+    let (offline, behind): (Vec<&Troubled<'_>>, Vec<_>) =
+        troubled.iter().partition(|it| it.state.leader.is_none());
     let listed = offline.iter().chain(&behind).take(TROUBLED_MAX);
-    let listed = listed.map(|(topic, index, it): &(&String, _, &Partition)| {
+    let listed = listed.map(|Troubled { topic, index, state: it }| {
         json!({
             "topic": topic, "index": index, "leader": it.leader, "replicas": it.replicas, "isr": it.isr,
             "belowMinimum": is_below_minimum(ctx, topic, it),
@@ -151,7 +156,7 @@ fn to_json(ctx: &Context, sample: &Sample, time: i64, warnings: Vec<String>) -> 
         "groups": Some(groups.count()).filter(|_| !sample.lacks_groups && sample.omitted_groups == 0),
         "brokers": Value::from_iter(brokers),
         "voters": ctx.sees(Resource::Cluster).then(|| quorum::unknown_voters(ctx)),
-        "belowMinimum": behind.iter().filter(|it| is_below_minimum(ctx, it.0, it.2)).count(),
+        "belowMinimum": behind.iter().filter(|it| is_below_minimum(ctx, it.topic, it.state)).count(),
         "offline": offline.len(),
         "underReplicated": behind.len(),
         "troubled": Value::from_iter(listed),
@@ -201,4 +206,11 @@ pub(super) fn is_below_minimum(ctx: &Context, topic: &str, partition: &Partition
     });
     let minimum = set.unwrap_or_else(|| ctx.node.options.startup_config().min_insync_replicas);
     partition.isr.len() < usize::try_from(minimum).unwrap_or(0)
+}
+
+/// A partition that is offline or has a replica out of sync.
+struct Troubled<'a> {
+    topic: &'a str,
+    index: i32,
+    state: &'a Partition,
 }

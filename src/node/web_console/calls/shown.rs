@@ -48,11 +48,19 @@ pub(super) enum Extent {
 }
 
 impl Extent {
-    /// The bytes of the whole record, and those of each of its parts.
-    fn bytes(self) -> (usize, usize) {
+    /// The most bytes that are shown of a whole record.
+    fn record_bytes(self) -> usize {
         match self {
-            Self::Beginning => (12 << 10, 4 << 10),
-            Self::Whole => (8 << 20, 8 << 20),
+            Self::Beginning => 12 << 10,
+            Self::Whole => 8 << 20,
+        }
+    }
+
+    /// The most bytes that are shown of a key, a value, or the name or value of a header.
+    fn part_bytes(self) -> usize {
+        match self {
+            Self::Beginning => 4 << 10,
+            Self::Whole => 8 << 20,
         }
     }
 
@@ -147,7 +155,8 @@ impl ShownRecord {
             meanings,
             transaction,
         } = *found;
-        let (mut room, part_max) = extent.bytes();
+        let mut room = extent.record_bytes();
+        let part_max = extent.part_bytes();
         let mut stored = record.headers();
         let mut copy = |stored: &[u8]| {
             let data = Data::beginning_of(stored, room.min(part_max));

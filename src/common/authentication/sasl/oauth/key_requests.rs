@@ -3,15 +3,21 @@
 
 use std::time::{Duration, Instant};
 
-/// One id causes one request in this time, as in Kafka.
+/// An unknown key id causes at most one request to the issuer in this time, as in Kafka.
 pub(super) const PERIOD: Duration = Duration::from_secs(60);
 
 /// The most requests in a period. Several leave room for a rotation beside clients with old tokens.
 const REQUESTS_MAX: usize = 5;
 
-/// The ids of the keys that have caused a request in the last period, with its time.
+/// The requests to the issuer that logins have caused within the last [`PERIOD`].
 #[derive(Default)]
-pub(super) struct KeyRequests(Vec<(String, Instant)>);
+pub(super) struct KeyRequests(Vec<KeyRequest>);
+
+struct KeyRequest {
+    /// The id of the unknown key in the token that has caused the request.
+    key_id: String,
+    started: Instant,
+}
 
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Admission {
@@ -23,14 +29,17 @@ pub(super) enum Admission {
 
 impl KeyRequests {
     pub(super) fn admit(&mut self, key_id: &str, now: Instant) -> Admission {
-        self.0.retain(|(_, asked)| now < *asked + PERIOD);
-        if let Some((_, asked)) = self.0.iter().find(|it| it.0 == key_id) {
-            return Admission::Repeated(*asked);
+        self.0.retain(|it| now < it.started + PERIOD);
+        if let Some(earlier) = self.0.iter().find(|it| it.key_id == key_id) {
+            return Admission::Repeated(earlier.started);
         }
         if self.0.len() == REQUESTS_MAX {
             return Admission::Refused;
         }
-        self.0.push((key_id.to_owned(), now));
+        self.0.push(KeyRequest {
+            key_id: key_id.to_owned(),
+            started: now,
+        });
         Admission::Granted
     }
 }
