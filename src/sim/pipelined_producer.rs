@@ -163,7 +163,7 @@ impl PipelinedProducer {
         }
         self.is_draining = false;
         if std::mem::take(&mut self.needs_new_epoch) {
-            self.epoch = self.epoch + 1;
+            self.epoch += 1;
             self.first_of_epoch = first;
         }
         let next = self

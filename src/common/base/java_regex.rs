@@ -115,7 +115,7 @@ fn class(rest: &mut Chars<'_>) -> Result<String, Untranslatable> {
             return Err(Untranslatable::ClassOperation);
         }
         if skip(rest, "[") {
-            depth = depth + 1;
+            depth += 1;
             is_first = true;
         } else if !is_first && skip(rest, "]") {
             depth -= 1;

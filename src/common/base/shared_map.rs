@@ -121,7 +121,7 @@ impl<K: Clone + Eq + Hash, V: Clone> Node<K, V> {
                 Self::Leaf(entries) => return entries.get(key),
                 Self::Branches(below) => {
                     node = &below[branch(key, depth)];
-                    depth = depth + 1;
+                    depth += 1;
                 }
             }
         }

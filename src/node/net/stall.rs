@@ -43,8 +43,8 @@ impl StallWatch {
             if !account.is_short() {
                 account.wait_until_short().await;
             } else if waits_for_client() {
-                self.ticks = self.ticks + 1;
-                self.silent_ticks = self.silent_ticks + 1;
+                self.ticks += 1;
+                self.silent_ticks += 1;
             }
         }
     }

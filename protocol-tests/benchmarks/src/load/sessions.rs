@@ -35,7 +35,7 @@ pub fn run(load: &FetchLoad, batches: u64) -> io::Result<LoadTotals> {
         stream.read_exact(&mut head)?;
         let mut left = 4 + usize::try_from(i32_at(&head, 0)).map_err(invalid)? - HEAD;
         request.session_id = i32_at(&head, 15);
-        request.session_epoch = request.session_epoch + 1;
+        request.session_epoch += 1;
         if i16_at(&head, 13) != 0 || request.session_id == 0 || left < records {
             return Err(invalid("a response lacks its session or some records"));
         }

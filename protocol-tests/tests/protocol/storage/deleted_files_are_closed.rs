@@ -114,7 +114,7 @@ fn deleted_files_are_closed_however_they_are_deleted() {
     let to = if is_in(&other) {
         broker.log_dir()
     } else {
-        other.clone()
+        other
     };
     assert_eq!(move_replica(client, "moved", utf8(&to)), 0);
     broker.wait_until("a move", || {

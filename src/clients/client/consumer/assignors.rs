@@ -130,7 +130,7 @@ fn with_few_moves(members: &[Member], partitions: &[PartitionKey]) -> Owners {
                     .replace(idlest)
                     .into_iter()
                     .for_each(|it| loads[it] -= 1);
-                loads[idlest] = loads[idlest] + 1;
+                loads[idlest] += 1;
                 has_changed = true;
             }
         }

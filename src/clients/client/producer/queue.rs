@@ -165,7 +165,7 @@ impl Queue {
             batch.failures += 1;
             let may_repeat = batch.failures <= options.retries;
             if is_retriable(code) && may_repeat {
-                place = place + 1;
+                place += 1;
                 must_wait = true;
                 continue;
             }

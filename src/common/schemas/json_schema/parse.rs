@@ -85,7 +85,7 @@ fn shorten_references(parts: &mut [Part], budget: &Budget) -> Result<(), Invalid
         while let Kind::Reference(next) = parts[target].kind {
             budget.spend(1)?;
             target = next;
-            steps = steps + 1;
+            steps += 1;
             if steps > parts.len() {
                 return invalid("a $ref is circular: it leads to nothing but itself");
             }

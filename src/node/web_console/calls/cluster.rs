@@ -54,8 +54,10 @@ async fn backup(ctx: &Context) -> Value {
 /// Describes what the metadata of this node contains, which lacks disks and groups.
 pub(super) fn describe_from_metadata(ctx: &Context, warning: String) -> Value {
     let image = ctx.image();
-    let mut sample = Sample::default();
-    sample.lacks_groups = true;
+    let mut sample = Sample {
+        lacks_groups: true,
+        ..Sample::default()
+    };
     for broker in image.brokers.sorted() {
         let state = if image.is_alive(broker.id) {
             BrokerState::Unreachable(String::new())

@@ -49,8 +49,8 @@ impl Page {
         let keep: Sink<'_> = &mut |found| {
             let shown = ShownRecord::new(found, extent);
             let count = counts.entry(found.partition).or_insert(0);
-            bytes = bytes + shown.size();
-            *count = *count + 1;
+            bytes += shown.size();
+            *count += 1;
             self.records.push(shown);
             if self.records.len() == self.limit || bytes >= RESPONSE_BYTES {
                 Wants::Nothing
@@ -127,7 +127,7 @@ impl Page {
             while (last.records.len() >= count_max || last.bytes >= bytes_max)
                 && let Some(first) = last.records.pop_front()
             {
-                last.bytes = last.bytes - first.size();
+                last.bytes -= first.size();
                 last.has_earlier = true;
             }
             last.bytes += shown.size();

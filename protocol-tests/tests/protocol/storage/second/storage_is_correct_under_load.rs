@@ -81,7 +81,7 @@ fn count_syncs(broker: &Broker, topic: &str, sync_first: bool) -> (usize, usize)
         if line.contains("pwritev(") {
             is_owed = true;
         } else if line.contains("fdatasync") && line.contains(" = 0") {
-            syncs = syncs + 1;
+            syncs += 1;
             is_owed = false;
         } else if line.contains("sendmsg(") {
             answers += 1;

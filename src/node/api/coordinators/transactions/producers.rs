@@ -194,7 +194,7 @@ async fn init_transactional(
         current,
         unused_id,
     };
-    bump_epoch(&ctx, id, init)
+    bump_epoch(ctx, id, init)
         .await
         .map_err(|code| fencing_code(code, ctx.version >= 4))
 }
