@@ -6,6 +6,7 @@
 
 #![allow(
     clippy::disallowed_methods,
+    clippy::large_futures,
     clippy::unwrap_used,
     clippy::wildcard_enum_match_arm,
     reason = "these rules of the root package are for the broker, and a test acts as its client"

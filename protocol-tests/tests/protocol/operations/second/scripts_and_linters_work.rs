@@ -24,7 +24,7 @@ env | grep -E '^(BARNABAS_(CRASH|CLUSTER|FUZZ)|PROTOCOL_TESTS)_'
 case $* in
   build*--release*) echo '{"executable":"release/barnabas"}' ;;
   build*) cat artifacts; echo '{"executable":"debug/barnabas"}' ;;
-  *--show-output) echo 'a program of this test has panicked: a'; echo 'test result: ok. 1 passed' ;;
+  *--show-output*) echo 'a program of this test has panicked: a'; echo 'test result: ok. 1 passed' ;;
   test*) echo 'test result: ok. 3 passed; 0 failed' ;;
 esac
 "#;
