@@ -34,8 +34,7 @@ fn tests_of(artifact: &Value) -> Vec<Test> {
     let target = text(&artifact["target"]["name"]);
     let (program, lowest_tier) = match target.as_str() {
         "protocol" => ("protocol".to_owned(), Tier::First),
-        "protocol_tests" => ("harness".to_owned(), Tier::First),
-        "benchmarks" => ("harness".to_owned(), Tier::Second),
+        "protocol_tests" | "benchmarks" => ("harness".to_owned(), Tier::Second),
         "run-tests" => ("harness::runner".to_owned(), Tier::Second),
         name => match name.strip_prefix("barnabas_") {
             Some(layer) => (format!("unit::{layer}"), Tier::First),

@@ -6,9 +6,8 @@ use super::programs::Test;
 const ALONE: &str = "release_alone";
 
 /// The modules that put their tests into a later tier. The innermost one applies.
-const TIER_MODULES: [(&str, Tier); 4] = [
+const TIER_MODULES: [(&str, Tier); 3] = [
     ("second", Tier::Second),
-    ("later_tiers", Tier::Second),
     ("release", Tier::Release),
     (ALONE, Tier::Release),
 ];
@@ -115,7 +114,6 @@ mod tests {
         for (path, tier, is_alone) in [
             ("a::b", Tier::First, false),
             ("second::a::b", Tier::Second, false),
-            ("later_tiers::a::b", Tier::Second, false),
             ("second::a::release::b", Tier::Release, false),
             ("release::a::release_alone::b", Tier::Release, true),
         ] {
