@@ -113,7 +113,8 @@ impl<'a> FilterIndex<'a> {
     }
 }
 
-/// The API layer has refused the codes that only filters may have, and empty names.
+/// Checks the types and the principal of a new ACL. The API layer has already refused empty names
+/// and the codes that only filters may have.
 fn validate_acl(acl: &Acl) -> Result<(), Refusal> {
     let is_specific = [PatternType::LITERAL, PatternType::PREFIXED].contains(&acl.pattern_type);
     Err(invalid(if !acl.resource_type.is_known() {
@@ -136,7 +137,8 @@ fn validate_acl(acl: &Acl) -> Result<(), Refusal> {
     }))
 }
 
-/// Below the level of ranges, a broker that ignores them may run in the cluster.
+/// Checks the host of a new ACL. A CIDR range needs metadata.version 4.4-IV1, because at lower
+/// levels the cluster may contain a broker that ignores such ranges.
 fn validate_host(host: &str, features: &Features) -> Result<(), Refusal> {
     match Network::of_host(host) {
         // Such an ACL matches no client. Lower levels accept it, so that existing scripts still run.

@@ -86,6 +86,8 @@ impl ControllerState {
         described.chain(extended).collect()
     }
 
+    /// Describes one record, or returns `None` if it is not logged. `added` has the partitions that
+    /// the same request adds to each topic.
     fn describe_record(
         &self,
         record: &Record,
@@ -141,7 +143,8 @@ impl ControllerState {
             Record::UnregisterController(it) => {
                 Change::new("unregistered a controller", it.controller_id)
             }
-            // New partitions are counted for their topic. The other records are no request's purpose.
+            // New partitions are counted for their topic in `describe`. The other records are
+            // internal, or only side effects of what a client has requested.
             Record::Partition(_)
             | Record::ClearElr(_)
             | Record::RegisterBroker(_)
@@ -239,7 +242,8 @@ impl ControllerState {
             .with_new((!record.remove).then_some(record.value))
     }
 
-    /// The id of a token is the user name of its logins. The password is its HMAC, which no record has.
+    /// Describes a new or changed token. Its id may be logged, because it is only the user name of
+    /// a login. The password is the token's HMAC, which no record contains.
     fn describe_token(&self, token: &DelegationTokenRecord) -> Change {
         let old = self.image.tokens.get(&token.token_id);
         let action = match old {

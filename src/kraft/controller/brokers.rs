@@ -1,5 +1,9 @@
 //! The registration of brokers and controllers, and broker heartbeats, fencing, controlled shutdown
 //! and unregistration (ClusterControlManager, ReplicationControlManager).
+//!
+//! An unfenced broker is *in doubt* from the start of this controller, or the failure of another
+//! broker, until it is *confirmed* by a sign of life. Meanwhile it is not elected to replace a
+//! leader, because it may have failed too (see `sessions`).
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -27,6 +31,7 @@ use super::state::{BrokerTransition, ControllerState};
 
 const LOGGER: &str = "barnabas::controller::brokers";
 
+/// The values of `fenced` in a BrokerRegistrationChangeRecord. Zero means no change.
 const FENCE: i8 = 1;
 const UNFENCE: i8 = -1;
 
@@ -39,6 +44,8 @@ impl ControllerState {
         request: RegisterBroker,
     ) -> ControllerResult<BrokerEpoch> {
         let id = request.broker_id;
+        // A refused duplicate may be a restarted broker that waits for its old session to expire.
+        // Record the time, so that elections that compare logs wait for this broker.
         self.check_registration(now, &request).inspect_err(|it| {
             if it.code == ErrorCode::DuplicateBrokerRegistration {
                 self.described_logs
@@ -119,8 +126,8 @@ impl ControllerState {
             && !(self.settings.detects_exits && self.proves_exit(request, earlier))
     }
 
-    /// Whether a registration proves that the earlier process has ended. Equal addresses and
-    /// directory ids do not, since a copy of the disk has them too.
+    /// Whether a registration proves that the earlier process with this broker id has ended. Equal
+    /// addresses and directory ids are no proof, since a copy of the disk has them too.
     fn proves_exit(&self, request: &RegisterBroker, earlier: &BrokerRegistration) -> bool {
         let holds_its_lock = request
             .held_lock
@@ -218,7 +225,8 @@ impl ControllerState {
             );
         }
         let proof = &request.sync_proof;
-        // Where the metadata names no directory, only an unchanged set shows that the disk is there.
+        // If the metadata assigns a replica to no specific directory, its disk is known to be
+        // present only if the broker still has all its former directories.
         let has_all_dirs = existing
             .directories
             .iter()
@@ -228,10 +236,14 @@ impl ControllerState {
         self.last_replicas.remove_lost(&self.image, id, is_lost);
         let restore = self.image.restore();
         self.updates_by_partition(&|topic, p| {
-            // The broker loads such a replica again before it is unfenced.
+            // Leave a partition unchanged that waits for its leader after a restore. The broker
+            // loads such a replica again before it is unfenced.
             if restore.as_ref().is_some_and(|it| it.awaits_leader(p)) {
                 return None;
             }
+            // The sync proof lists the topics whose records the earlier process synced to disk
+            // before it acknowledged them. Such a replica is complete if its directory is still
+            // there.
             let was_syncing = is_proof_current && proof.topics.contains(&topic.name);
             let is_present = |it: DirectoryId| {
                 request.directories.contains(&it) || (it.is_reserved() && has_all_dirs)
@@ -342,6 +354,7 @@ impl ControllerState {
             );
             records = self.enter_state(now, next, id, request.broker_epoch);
         } else if is_confirmed_now && next == BrokerControlState::Unfenced {
+            // The broker is no longer in doubt, so it can lead the partitions that waited for it.
             let waits = |p: &Partition| !p.has_leader() && p.replicas.contains(&id);
             records = self.leader_and_isr_updates(BrokerTransition::default(), waits);
         }
@@ -365,6 +378,7 @@ impl ControllerState {
         self.image.topics.iter().any(leads)
     }
 
+    /// Creates the records that move a broker into the state `next`.
     fn enter_state(
         &self,
         now: Now,

@@ -69,6 +69,8 @@ impl ControllerState {
         Ok(records)
     }
 
+    /// Calls `alter` for each resource, and collects the records and one result for each resource.
+    /// A resource that is listed more than once gets an error.
     fn alter_resources<T>(
         &self,
         resources: &[(Resource, T)],
@@ -94,6 +96,7 @@ impl ControllerState {
         Decision::new(records, reply)
     }
 
+    /// Validates the incremental changes of one resource and returns their records.
     fn change_configs(
         &self,
         resource: &Resource,
@@ -185,6 +188,7 @@ impl ControllerState {
         Ok(records)
     }
 
+    /// Checks that the configs of a resource would be valid after these records.
     fn check_configs(&self, resource: &Resource, records: &[ConfigRecord]) -> Result<(), Refusal> {
         let existing = self.image.configs.options_of(resource);
         let existing = existing.cloned().unwrap_or_default();
@@ -294,6 +298,8 @@ impl ControllerState {
     }
 }
 
+/// Returns the ClearElrRecord that must follow `record` if it changes `min.insync.replicas`. An
+/// empty topic name clears the eligible leader replicas of all topics.
 fn clear_elr_record(record: &Record) -> Option<Record> {
     let Record::Config(config) = record else {
         return None;

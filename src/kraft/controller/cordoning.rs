@@ -30,7 +30,8 @@ impl ControllerState {
         }))
     }
 
-    /// Checks a change of the option. A request that no broker has checked may only remove paths,
+    /// Checks a change of `cordoned.log.dirs`. `is_forwarded` means that a broker has already
+    /// checked the paths. A request that was sent directly to the controller may only remove paths,
     /// which is the way to change the option of a broker that is down.
     pub(super) fn check_cordoning(
         &self,
@@ -44,7 +45,8 @@ impl ControllerState {
         };
         let refuse = |message: String| Err(Refusal::new(ErrorCode::InvalidConfig, message));
         let before = self.image.configs.option_value(resource, CORDONED_LOG_DIRS);
-        // Releases that do not know the option store it at every level.
+        // Releases without this option store it at any metadata.version, so removing it must be
+        // possible at any metadata.version too.
         let is_removal = before.is_some() && change.value.is_none();
         if !self.supports_cordoning() && !is_removal {
             let level = MetadataVersion::CORDONED_DIRECTORIES.name();
@@ -66,6 +68,7 @@ impl ControllerState {
     }
 }
 
+/// The trimmed entries of a comma-separated list.
 fn entries(list: Option<&str>) -> impl Iterator<Item = &str> {
     let list = list.filter(|list| !list.trim().is_empty());
     list.into_iter().flat_map(|it| it.split(',')).map(str::trim)

@@ -10,31 +10,37 @@ use barnabas_metadata::image::MetadataImage;
 use barnabas_metadata::image::topics::Partition;
 use barnabas_protocol::messages::broker_heartbeat::LogDescription;
 
+/// A topic id and a partition index.
 pub(super) type PartitionKey = (TopicId, i32);
 
 #[derive(Debug, Default)]
 pub(super) struct DescribedLogs {
     pub(super) brokers: HashMap<NodeId, BrokerLogs>,
-    /// The time since which each automatic election waits for descriptions.
+    /// For each partition whose automatic election waits for log descriptions, when the wait began.
     pub(super) waiting: BTreeMap<PartitionKey, Instant>,
 }
 
 /// The reports of one broker process.
 #[derive(Debug, Default)]
 pub(super) struct BrokerLogs {
-    /// `None` if it has registered with an earlier controller.
+    /// When the process registered, or `None` if it registered with an earlier controller.
     pub(super) registered_at: Option<Instant>,
-    /// When its successor last had to wait for the end of its session.
+    /// When a new process with this broker id was last refused because this one still had a
+    /// session.
     pub(super) refused_at: Option<Instant>,
-    /// Whether its heartbeats are those of Apache Kafka or of an earlier release.
+    /// Whether the broker cannot describe its logs, because it runs Apache Kafka or an earlier
+    /// release.
     pub(super) cannot_describe: bool,
+    /// Whether the process has recovered its logs after a crash.
     pub(super) has_crashed: bool,
     logs: BTreeMap<PartitionKey, LogDescription>,
-    /// The partitions of which it has all committed records, each with the epoch in which that holds.
+    /// The partitions for which the broker has all committed records, each with the leader epoch in
+    /// which that is true.
     complete_logs: BTreeMap<PartitionKey, LeaderEpoch>,
 }
 
 impl DescribedLogs {
+    /// Discards the reports of a broker's earlier process when a new process registers.
     pub(super) fn register(&mut self, broker: NodeId, now: Instant) {
         let logs = BrokerLogs {
             registered_at: Some(now),
@@ -88,7 +94,8 @@ impl DescribedLogs {
     }
 }
 
-/// The replica with the highest epoch, and then the longest log. Of equal ones, the first wins.
+/// Returns the replica whose log has the highest last leader epoch, and among those the longest
+/// log. If logs are equal, the first wins.
 pub(super) fn best<'a>(
     logs: impl Iterator<Item = (NodeId, &'a LogDescription)>,
 ) -> Option<(NodeId, &'a LogDescription)> {

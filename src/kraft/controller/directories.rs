@@ -1,4 +1,6 @@
 //! The assignment of replicas to log directories, and log directories that fail (KIP-858).
+//!
+//! A replica that is assigned to the reserved directory id `EMPTY` has lost its log.
 
 use std::collections::BTreeMap;
 
@@ -62,6 +64,7 @@ impl ControllerState {
         }
         let mut records = Vec::new();
         let mut reply = Vec::new();
+        // The replicas that are assigned to a directory that is not online. They leave the ISR.
         let mut gone = BTreeMap::new();
         for (directory, topics) in &request.directories {
             let broker = self.image.brokers.registration(id);
@@ -83,6 +86,7 @@ impl ControllerState {
         Ok(Decision { records, reply })
     }
 
+    /// Adds the record that assigns the replica on broker `id` to `directory`, if that is a change.
     fn assign_replica(
         &self,
         id: NodeId,
@@ -107,6 +111,8 @@ impl ControllerState {
         ErrorCode::None
     }
 
+    /// Creates the records that remove broker `id` from the ISR of `partitions`. Each partition
+    /// comes with the directory that the broker has reported for its replica.
     fn remove_from_isr_of(
         &self,
         id: NodeId,

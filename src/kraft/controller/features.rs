@@ -111,8 +111,10 @@ impl ControllerState {
         Ok(self.feature_level_records(name, level))
     }
 
-    /// Adds the level for dead-letter topics to records that give a group such a topic, if this node
-    /// is alone and share groups are enabled. A cluster may still have to return to Kafka 4.1.
+    /// If `records` give a group a dead-letter topic, adds the record that raises share.version to
+    /// the level that such topics need. This happens only on a single node with share groups
+    /// enabled, because a larger cluster may still have to return to Kafka 4.1, which lacks that
+    /// level. Otherwise only a warning is logged.
     pub(super) fn enable_dead_letters(&self, records: &mut Vec<Record>) {
         let names_topic = |record: &Record| {
             matches!(record, Record::Config(it)
@@ -176,6 +178,7 @@ impl ControllerState {
         })
     }
 
+    /// Creates the record that sets the level of a feature, and the records that must accompany it.
     fn feature_level_records(&self, name: &str, feature_level: i16) -> Vec<Record> {
         let mut records = Vec::new();
         if name == ELIGIBLE_LEADER_REPLICAS_VERSION {
@@ -233,6 +236,7 @@ impl ControllerState {
     }
 }
 
+/// Returns an error message unless `level` is within the `levels` that the node `who` supports.
 fn level_range_error(who: &str, levels: SupportedLevels, level: i16) -> Option<String> {
     let SupportedLevels { min, max } = levels;
     if (min..=max).contains(&level) {
@@ -246,6 +250,7 @@ fn level_range_error(who: &str, levels: SupportedLevels, level: i16) -> Option<S
     }
 }
 
+/// Refuses a downgrade of metadata.version that would lose metadata.
 fn check_metadata_version(current: i16, update: &FeatureUpdate) -> Result<(), String> {
     let level = update.level;
     let loses_something = MetadataVersion(current).loses_metadata_at(MetadataVersion(level));

@@ -5,8 +5,9 @@
 //! lost its disk, or is only the slowest to return. It is kept in memory, so a new controller knows
 //! only those that the metadata still names.
 //!
-//! A leader that is in doubt (see `sessions`) may be down already. The replicas that leave its ISR
-//! meanwhile have then missed nothing, so they stay on the list until it shows a sign of life.
+//! A leader is *in doubt* if it may have failed together with another node and has shown no sign of
+//! life since (see `sessions`). If it is down already, the replicas that leave its ISR meanwhile
+//! have missed no records. They therefore stay on the list until the leader shows a sign of life.
 
 use std::collections::{HashMap, HashSet};
 
@@ -32,7 +33,7 @@ impl LastReplicas {
         Self(all)
     }
 
-    /// Follows a record that is about to change `image`.
+    /// Updates the lists for a record that is about to be replayed into `image`.
     pub(super) fn before_replay(
         &mut self,
         image: &MetadataImage,
@@ -50,6 +51,8 @@ impl LastReplicas {
         }
     }
 
+    /// Drops the list of a partition that gets a new leader. Saves the list if the partition loses
+    /// its leader, or if its ISR or ELR changes while the leader is in doubt.
     fn before_change(
         &mut self,
         image: &MetadataImage,
@@ -76,7 +79,8 @@ impl LastReplicas {
         }
     }
 
-    /// Forgets the former followers of a leader that is alive, and so commits without them.
+    /// Drops the lists of the partitions that `leader` leads. It has shown that it is alive, so it
+    /// may commit records that its former followers lack.
     pub(super) fn confirm_leader(&mut self, image: &MetadataImage, leader: NodeId) {
         self.0.retain(|(topic, index), _| {
             let partition = image.partition_by_id(*topic, *index);
@@ -130,6 +134,8 @@ pub(super) fn is_on_lost_disk(
     directory.is_some_and(|it| !it.is_reserved() && !present.contains(&it))
 }
 
+/// The replicas that the metadata names, the best first: the leader, the last known leader, the ISR
+/// and the ELR.
 fn named_by(partition: &Partition) -> Vec<NodeId> {
     let leader = partition.has_leader().then_some(&partition.leader);
     let others = [&partition.last_known_elr, &partition.isr, &partition.elr];

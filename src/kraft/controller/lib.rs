@@ -122,6 +122,7 @@ impl Controller {
         &self.state.image
     }
 
+    /// Passes an event to its handler, and returns the records to append and the answer.
     fn decide(&mut self, now: Now, event: Event) -> (Vec<Record>, Answer) {
         let state = &mut self.state;
         match event {
@@ -178,6 +179,8 @@ impl Controller {
             Event::Audited(e) => {
                 let (records, answer) = self.decide(now, *e.request);
                 let state = &mut self.state;
+                // A client's request is refused if its options, ACLs, quotas or users would take
+                // too much memory.
                 let node = (&state.image, state.settings.node_bytes);
                 match state
                     .stored_settings

@@ -4,10 +4,14 @@
 //! the *candidate*, is not known to be complete, the partition stays without a leader until the running
 //! replicas have described their logs. Then the highest epoch wins, and then the longest log.
 //!
-//! An eligible replica or the last leader gives way only to a log that continues its own. It may have
-//! committed records of an old epoch that a replica with a higher epoch has never had.
+//! An eligible leader replica (ELR) or the last leader is passed over only for a log that
+//! *continues* its own, which means that it contains the last record of that replica. The reason is
+//! that such a replica may have committed records of an old epoch that a replica with a higher
+//! epoch has never had.
 //!
-//! Replicas that have proved their syncs are compared too, since a snapshot of a disk has the same proof.
+//! A crashed replica may come with a *sync proof*, which states that it synced every record to disk
+//! before it acknowledged it. Such replicas are compared too, since an older snapshot of the disk
+//! carries the same proof.
 
 use std::time::{Duration, Instant};
 
@@ -24,9 +28,10 @@ use barnabas_protocol::messages::broker_heartbeat::{LeaderlessPartition, LogDesc
 
 const LOGGER: &str = "barnabas::controller::log_comparison";
 
-/// The time within which machines count as starting together.
+/// How long an election waits for further brokers after one has started, since machines that are
+/// started together do not register at the same moment.
 const GRACE: Duration = Duration::from_secs(3);
-/// The most logs in one heartbeat.
+/// The maximum number of log descriptions that the reply to one heartbeat asks for.
 const WANTED_MAX: usize = 500;
 
 /// The outcome of an election that compares logs.
@@ -138,7 +143,12 @@ impl ControllerState {
         records
     }
 
-    /// Returns `None` if a partition without a leader has no candidate yet, or one that needs no comparison.
+    /// Elects the replica with the best log for a partition without a leader, or returns how much
+    /// longer to wait for descriptions. `waited` is the time for which this election has already
+    /// waited.
+    ///
+    /// Returns `None` if the partition has no candidate yet, if the candidate needs no comparison,
+    /// or if the partition should wait for another eligible replica.
     pub(super) fn compare_logs(
         &self,
         topic: &Topic,
@@ -157,12 +167,15 @@ impl ControllerState {
             return Some(Comparison::Waits(time));
         }
         let is_alone = self.lacks_second_log(key, partition, choice.leader);
-        // Alone it could commit nothing, so waiting costs only reads, which Kafka would not serve either.
+        // Wait for another eligible replica to confirm the candidate's log. Alone, the candidate
+        // could commit nothing, so waiting delays only reads, which Kafka would not serve either.
         let should_wait = is_alone && partition.elr.iter().any(|id| *id != choice.leader);
         if should_wait && election != Election::Unclean {
             return None;
         }
-        // The other eligible replica may have lost its disk, while an intact one, or that disk, is away.
+        // A candidate that nothing confirms may lack records if a replica has lost its log and a
+        // broker is down: that broker, or the lost disk, may have more. The election is then
+        // unclean.
         let may_lack_records = is_alone
             && partition
                 .replicas
@@ -178,7 +191,9 @@ impl ControllerState {
         change.build().map(Box::new).map(Comparison::Elected)
     }
 
-    /// The registration of a new disk shows that, even if its broker stops before it describes a log.
+    /// Whether a replica has lost its log: its directory is not online, or its broker has described
+    /// it with a negative end offset. The first check works even if the broker stops before it
+    /// describes any log.
     fn has_lost_log(&self, id: NodeId, key: PartitionKey, partition: &Partition) -> bool {
         let place = self
             .image
@@ -190,7 +205,8 @@ impl ControllerState {
             || described.is_some_and(|it| it.end_offset < 0)
     }
 
-    /// Whether only its proof speaks for a crashed replica.
+    /// Whether the candidate's log is unconfirmed after a crash, so that only its sync proof shows
+    /// it to be complete, and no other running replica has a log to compare it with.
     fn lacks_second_log(
         &self,
         key: PartitionKey,
@@ -204,6 +220,8 @@ impl ControllerState {
             && !others.any(|id| self.electable_log(*id, key, partition).is_some())
     }
 
+    /// How much longer the election should wait for replicas that have not described their logs.
+    /// Zero means that it can take place now.
     fn time_to_wait(
         &self,
         key: PartitionKey,
@@ -218,7 +236,8 @@ impl ControllerState {
         let missing = Vec::from_iter(partition.replicas.iter().filter(|id| !has_answered(id)));
         let has_majority = 2 * missing.len() < partition.replicas.len();
         let left = self.settings.comparison_timeout.saturating_sub(waited);
-        // A returned broker has no session between the end of its old one and its next attempt to register.
+        // A restarted broker has no session between the expiry of its old one and its next attempt
+        // to register, so a recently refused registration also counts as starting.
         let is_starting = |id: &NodeId| {
             let refused_at = self
                 .described_logs
@@ -234,6 +253,8 @@ impl ControllerState {
             }
             return left;
         }
+        // No missing replica is known to be starting. Without a majority, still wait until `GRACE`
+        // after the latest registration, in case the other brokers were started at the same time.
         let brokers = partition.replicas.iter();
         let starts = brokers.filter_map(|id| self.described_logs.brokers.get(id)?.registered_at);
         let last_start = starts.max().filter(|_| !has_majority);
@@ -259,6 +280,9 @@ impl ControllerState {
             .filter(|it| may_lead && it.end_offset >= 0)
     }
 
+    /// Chooses the leader from the described logs. The *reference* is the best log among the ISR
+    /// and ELR, or the log of the last known leader if the election is unclean. Another replica
+    /// wins only if its log continues the reference and is better.
     fn best_replica(&self, key: PartitionKey, partition: &Partition, candidate: Choice) -> NodeId {
         let replicas = std::iter::once(&candidate.leader).chain(&partition.replicas);
         let logs = replicas.filter_map(|id| Some((*id, self.electable_log(*id, key, partition)?)));
@@ -271,7 +295,8 @@ impl ControllerState {
         };
         let winner = match best(logs.clone().filter(|(id, _)| is_reference(id))) {
             Some(reference) => {
-                // Only an eligible replica is known to have all records, so that deletions can decide.
+                // A log that starts before the reference still has records that were deleted. It is
+                // excluded only if the reference is eligible, and so known to have all records.
                 let is_eligible = partition.elr.contains(&reference.0);
                 let start = if is_eligible {
                     reference.1.start_offset
@@ -282,7 +307,8 @@ impl ControllerState {
                     logs.filter(|(_, it)| continues(it, reference.1) && it.start_offset >= start);
                 best(std::iter::once(reference).chain(others))
             }
-            // Without a description of the candidate, only the options can allow another replica.
+            // The candidate should be the reference but has not described its log, so it stays.
+            // Only a candidate of an ordinary unclean election can be replaced without a reference.
             None if is_reference(&candidate.leader) => None,
             None => best(logs),
         };

@@ -1,4 +1,5 @@
-//! Refuses the changes that would lose what the nodes keep in their own topics. Kafka allows them.
+//! Protects the topics in which the nodes keep their own data, such as `_schemas` and
+//! `__remote_log_metadata`, from changes that would lose this data. Kafka allows these changes.
 
 use std::borrow::Cow;
 
@@ -40,7 +41,7 @@ impl ControllerState {
                 topic.replication_factor.try_into().unwrap_or(0)
             }
         };
-        // The last value of a name wins.
+        // The defaults go first, so that the request overrides them: the last value of a name wins.
         let defaults = schemas_options(replicas);
         let defaults = defaults.map(|(name, value)| (name.to_owned(), Some(value.to_owned())));
         topic.configs.splice(..0, defaults);
@@ -61,7 +62,8 @@ impl ControllerState {
             {
                 "__remote_log_metadata lists the remote segments of tiered topics. Delete those topics first."
             }
-            // With more partitions the registry writes nothing, and only a deletion mends that.
+            // If the topic has several partitions, the registry does not write to it. Deleting it
+            // is then allowed, because that is the only repair.
             Some(Owner::SchemaRegistry) if topic.partitions.len() == 1 => {
                 "_schemas has the schemas of the registry, whose ids would be given out again. To \
                  delete it, first restart all brokers without schema.registry.address."
@@ -71,6 +73,7 @@ impl ControllerState {
         Err(Refusal::new(ErrorCode::InvalidRequest, message))
     }
 
+    /// Refuses to add partitions to a topic whose owner depends on their number.
     pub(super) fn check_growth_of_own_topic(&self, name: &str) -> Result<(), Refusal> {
         let message = match self.image.owner_of(name) {
             Some(Owner::TieredStorage) => {

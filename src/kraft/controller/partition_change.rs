@@ -6,6 +6,9 @@
 //! if unclean elections are enabled (KIP-966), but last of all one that has lost its log. While the
 //! only candidates of the first two kinds are in doubt (see `sessions`), the partition waits for them
 //! without a leader. It also waits while `log_comparison` looks for a better replica than the one found.
+//!
+//! A broker is *in doubt* if it may have failed together with another node and has shown no sign of
+//! life since. A replica that has lost its log is assigned to the reserved directory id `EMPTY`.
 
 use std::collections::{BTreeSet, HashMap};
 
@@ -32,6 +35,7 @@ impl ControllerState {
         change.build()
     }
 
+    /// Returns a builder that starts from the current state of the partition.
     pub(super) fn partition_change<'a>(
         &'a self,
         topic: &Topic,
@@ -113,8 +117,10 @@ pub(super) struct PartitionChangeBuilder<'a> {
     pub(super) removing: Vec<NodeId>,
     pub(super) adding: Vec<NodeId>,
     pub(super) recovery: LeaderRecovery,
+    /// The log directories that this change assigns to replicas, by broker.
     pub(super) new_directories: HashMap<NodeId, DirectoryId>,
-    /// The result of a comparison of logs.
+    /// The leader that `log_comparison` has chosen. If it is set, it replaces the ordinary
+    /// election.
     pub(super) compared: Option<Choice>,
 }
 
@@ -185,8 +191,9 @@ impl PartitionChangeBuilder<'_> {
         self.adding.clear();
     }
 
-    /// Without eligible leader replicas, the last member stays in the ISR. If that one has crashed
-    /// too, it is merely the slowest to return, and the last leader takes its place.
+    /// Without eligible leader replicas, the ISR never becomes empty: its last member stays. If
+    /// that member restarts after a crash, it may merely be the last of several crashed replicas to
+    /// return. The last leader then takes its place in the ISR.
     fn return_isr_to_last_leader(&mut self) {
         let has_crashed = self.transition.broker_with_unclean_shutdown.is_some();
         if !self.elr_enabled && has_crashed && self.isr.is_empty() {
@@ -227,6 +234,8 @@ impl PartitionChangeBuilder<'_> {
         eligible.into_iter().collect()
     }
 
+    /// Sets the new leader in `record`, if it changes, and adjusts the ISR and `elr` to it. The
+    /// partition gets no leader while the choice still needs a comparison of logs.
     fn elect_leader(&mut self, record: &mut PartitionChangeRecord, elr: &mut Vec<NodeId>) {
         let direct = || Some(self.choose_leader(elr)).filter(|it| !self.needs_comparison(*it));
         let choice = self.compared.or_else(direct);
@@ -255,6 +264,7 @@ impl PartitionChangeBuilder<'_> {
             elr.clear();
         }
         record.leader = leader;
+        // A replica without a log needs a real directory before it can lead.
         if !self.may_lead(leader) && self.has_lost_log(leader) {
             let directory = self.state.default_directory(leader);
             self.new_directories.insert(leader, directory);
@@ -274,6 +284,7 @@ impl PartitionChangeBuilder<'_> {
         self.needs_comparison(choice).then_some(choice)
     }
 
+    /// Whether the chosen replica may lack committed records, and the logs can be compared first.
     fn needs_comparison(&self, Choice { leader, is_unclean }: Choice) -> bool {
         self.may_lead(leader)
             && (is_unclean || self.returns_from_crash(leader))
@@ -286,6 +297,7 @@ impl PartitionChangeBuilder<'_> {
         (self.isr.is_empty() || is_left_over) && self.state.described_logs.has_crashed(id)
     }
 
+    /// Searches for a leader in the order that the head of this file describes.
     fn choose_leader(&self, elr: &[NodeId]) -> Choice {
         let is_preferred = self.election == Election::Preferred;
         let preferred = self.replicas.first().filter(|_| is_preferred);
@@ -312,8 +324,9 @@ impl PartitionChangeBuilder<'_> {
             .map_or_else(|| Choice::clean(NO_LEADER), Choice::unclean)
     }
 
-    /// The replica without a log that an unclean election falls back on. While brokers come and go,
-    /// one with records may be about to return, so only a request or the periodic election does that.
+    /// Returns a replica that has lost its log, as the last resort of an unclean election. While a
+    /// broker changes its state, a replica with records may be about to return. Such a change
+    /// therefore elects an empty replica only if all replicas have lost their logs.
     fn empty_leader(&self) -> Option<NodeId> {
         let mut replicas = self.replicas.iter().copied();
         let may_wait = self.transition != BrokerTransition::default()
@@ -343,6 +356,8 @@ impl PartitionChangeBuilder<'_> {
         self.state.may_lead(self.transition, id, directories)
     }
 
+    /// The replica that led the partition last, if both ISR and ELR are empty and it can lead. The
+    /// field `last_known_elr` stores that replica.
     fn last_known_leader(&self, elr: &[NodeId]) -> Option<NodeId> {
         if !self.elr_enabled || !elr.is_empty() || !self.isr.is_empty() {
             return None;
@@ -366,11 +381,13 @@ impl PartitionChangeBuilder<'_> {
         let Some(isr) = &record.isr else { return };
         let shrinks = !self.partition.isr.iter().all(|id| isr.contains(id));
         if self.isr_shrink_bumps_leader_epoch && shrinks && record.leader == NO_LEADER_CHANGE {
+            // A record that names a leader increases the leader epoch, even if the leader stays.
             record.leader = self.partition.leader;
         }
     }
 
     fn set_record_elr(&self, record: &mut PartitionChangeRecord, mut elr: Vec<NodeId>) {
+        // At this point, only an unclean election has set the ISR of the record.
         let is_unclean = record.isr.is_some();
         if is_unclean || !self.elr_enabled {
             elr.clear();
@@ -389,6 +406,8 @@ impl PartitionChangeBuilder<'_> {
         }
     }
 
+    /// Stores the last leader in `last_known_elr` while the partition has no leader, and clears
+    /// that field once it has one.
     fn set_record_last_known_leader(&self, record: &mut PartitionChangeRecord) {
         if !self.elr_enabled {
             return;
@@ -402,7 +421,8 @@ impl PartitionChangeBuilder<'_> {
             } else {
                 vec![led]
             };
-            // A replica without its disk would end the wait for the others with an empty log.
+            // If the last leader has lost its disk, store the next best replica. Otherwise the last
+            // leader would be elected with an empty log, instead of waiting for the others.
             let lost = self.transition.broker_with_lost_replica;
             if lost.is_some_and(|lost| last == [lost]) {
                 last = self.best_last_replica().map_or(last, |id| vec![id]);

@@ -45,6 +45,8 @@ impl ControllerState {
         Ok(Decision { records, reply })
     }
 
+    /// Checks and applies the new ISR of one partition: adds its record to `records`, and returns
+    /// the state of the partition after it.
     fn alter_isr(
         &self,
         leader: NodeId,
@@ -75,6 +77,7 @@ impl ControllerState {
         Ok(partition_state(&changed))
     }
 
+    /// Validates the ISR that broker `leader` requests, and returns the requested recovery state.
     fn check_new_isr(
         &self,
         leader: NodeId,
@@ -211,6 +214,8 @@ impl ControllerState {
         records
     }
 
+    /// Runs an election for each partition that `is_affected` selects, up to `MAX_ELECTIONS`
+    /// changes.
     fn elect_leaders_where(
         &self,
         election: Election,

@@ -105,6 +105,7 @@ fn check_value(known_keys: &[ConfigKey], key: &str, value: f64) -> Result<(), Re
     Ok(())
 }
 
+/// Kafka's error message for an entity that is listed twice.
 fn duplicate(entity: &QuotaEntity) -> String {
     let parts = entity.iter();
     let parts = parts.map(|(kind, name)| format!("{kind}={}", name.as_deref().unwrap_or("null")));
@@ -112,7 +113,8 @@ fn duplicate(entity: &QuotaEntity) -> String {
     format!("Ignoring duplicate entity ClientQuotaEntity(entries={{{parts}}})")
 }
 
-/// A message repeats text of the request, and must still fit into a string of the response.
+/// Returns INVALID_REQUEST. The message is truncated, because it repeats text of the request and
+/// must still fit into a string of the response.
 fn invalid<T>(mut message: String) -> Result<T, Refusal> {
     message.truncate(message.floor_char_boundary(STRING_BYTES_MAX));
     Err(Refusal::new(ErrorCode::InvalidRequest, message))

@@ -136,6 +136,7 @@ fn check_replication_factor(partition: &Partition, target: &[NodeId]) -> Result<
     Err(Refusal::new(ErrorCode::InvalidReplicationFactor, message))
 }
 
+/// The brokers that are in `a` but not in `b`, sorted by id.
 fn difference(a: &[NodeId], b: &[NodeId]) -> Vec<NodeId> {
     let mut left: Vec<_> = a.iter().copied().filter(|id| !b.contains(id)).collect();
     left.sort_by(Ord::cmp);

@@ -52,7 +52,8 @@ define_requests! {
     Audited -> Result<Box<Answer>, Refusal>;
 }
 
-/// The request of a client, whose changes are logged with that client.
+/// Wraps the request of a client, so that its changes are written to the audit log under that
+/// client's name and count against the memory limits in `storage`.
 #[derive(Clone, Debug)]
 pub struct Audited {
     pub requester: Requester,
@@ -91,6 +92,7 @@ pub struct RegisterBroker {
     pub known_broker_epoch: Option<BrokerEpoch>,
     /// The directory lock that the process holds. Brokers of Apache Kafka name none.
     pub held_lock: Option<LockId>,
+    /// The topics whose records the broker's earlier processes synced before acknowledging them.
     pub sync_proof: SyncProof,
 }
 
@@ -108,18 +110,20 @@ pub struct Heartbeat {
     pub cordoned_directories: Option<Vec<DirectoryId>>,
     /// Whether the process has recovered its logs after a crash.
     pub has_crashed: bool,
-    /// The logs that the last reply has wanted; `None` from Apache Kafka and from earlier releases.
+    /// The descriptions of the logs that the last reply asked for; `None` from Apache Kafka and
+    /// from earlier releases.
     pub logs: Option<Vec<LogDescription>>,
     /// The partitions of which the broker has all committed records, although it has crashed.
     pub complete_logs: Vec<LeaderlessPartition>,
 }
 
-/// The proven end of a broker's process.
+/// Reports that a broker's process has certainly ended, so that it is fenced before its session
+/// expires.
 #[derive(Clone, Debug)]
 pub struct BrokerExited {
     pub broker_id: NodeId,
     pub broker_epoch: BrokerEpoch,
-    /// The epochs of the brokers that have responded since.
+    /// The epochs of the other brokers that have responded since that exit, and so are still alive.
     pub responding: Vec<BrokerEpoch>,
 }
 
@@ -131,6 +135,7 @@ pub struct HeartbeatReply {
     pub is_fenced: bool,
     pub(crate) in_controlled_shutdown: bool,
     pub should_shut_down: bool,
+    /// The partitions without a leader whose logs the broker should describe in its next heartbeat.
     pub wanted_logs: Vec<LeaderlessPartition>,
 }
 

@@ -104,7 +104,8 @@ fn credential_record(change: &CredentialChange, mechanism: Mechanism) -> Record 
     Record::from(UserScramCredentialRecord {
         name,
         mechanism: change.mechanism,
-        // A part of the request would keep all of its buffer, with the salted password.
+        // Copy the salt. A slice would keep the whole buffer of the request in memory, including
+        // the salted password.
         salt: credential.salt.to_vec().into(),
         stored_key: keys.stored.into(),
         server_key: keys.server.into(),

@@ -14,8 +14,9 @@
 //!
 //! An unfenced broker is *in doubt* while it may have failed together with another node: from the
 //! start of this controller, or from the failure of another broker, until its next sign of life. It
-//! keeps its session and its partitions, but does not succeed a leader. Otherwise leadership would
-//! pass through brokers that are down, and the last of them would count as the last leader.
+//! keeps its session and its partitions, but is not elected to replace another leader. Otherwise
+//! leadership would pass through brokers that are down, and the last of them would count as the
+//! last leader.
 
 use std::collections::HashMap;
 use std::time::{Duration, Instant};
@@ -25,6 +26,7 @@ use barnabas_base::timers::Timers;
 
 use super::requests::Heartbeat;
 
+/// The timers of the controller.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub(super) enum Deadline {
     Session(NodeId),

@@ -43,7 +43,7 @@ pub struct ControllerSettings {
     /// The option `unclean.recovery.timeout.ms`.
     pub comparison_timeout: Duration,
     pub tokens: TokenSettings,
-    /// The memory of this node.
+    /// The memory of this node in bytes, from which `storage` derives its limits.
     pub node_bytes: usize,
     pub config_rules: Box<dyn ConfigRules>,
     /// Returns a random UUID that is valid as a topic id in Kafka. It must be unpredictable, because
@@ -83,6 +83,7 @@ pub(super) struct ControllerState {
     /// The finalized level of kraft.version, which the image does not contain.
     pub(super) kraft_version: i16,
     pub(super) deferred_registrations: DeferredRegistrations,
+    /// The memory that options, ACLs, quotas and users take.
     pub(super) stored_settings: StoredSettings,
 }
 
@@ -205,6 +206,7 @@ impl ControllerState {
         }
     }
 
+    /// The log directory to which a new replica on this broker is assigned.
     pub(super) fn default_directory(&self, id: NodeId) -> DirectoryId {
         let broker = self.image.brokers.registration(id);
         broker.map_or(DirectoryId::UNASSIGNED, |broker| broker.default_directory())

@@ -1,8 +1,12 @@
 //! Limits the memory of options, ACLs, quotas and users, which every node keeps.
 //!
-//! The limits are small parts of the memory, since a node holds a snapshot up to three times while it
-//! writes or loads it. Records do not say who has stored them, so users are counted only once a kind is
-//! half full. From then on, a user may add as much as it leaves free.
+//! Entries are divided into three *kinds*, each with its own limit. The limits are small fractions
+//! of the node's memory, since a node holds a snapshot up to three times while it writes or loads
+//! it.
+//!
+//! One user should not be able to use up a limit. Records do not say who has stored them, so the
+//! additions of each user are counted in memory, and only once a kind is half full. From then on, a
+//! user may add only as many bytes as remain free afterwards.
 
 use std::collections::BTreeMap;
 
@@ -22,6 +26,7 @@ const NAME_COPIES: usize = 8;
 enum Kind {
     GroupOptions,
     TopicOptions,
+    /// ACLs, quotas, SCRAM users, and the options of brokers and of client metrics.
     OfCluster,
 }
 
@@ -47,13 +52,14 @@ impl Kind {
     }
 }
 
+/// The estimated memory of the stored entries. The arrays are indexed by `Kind`.
 #[derive(Default)]
 pub(super) struct StoredSettings {
-    /// At least the bytes of each kind; `None` until a request has added something.
+    /// An upper bound of the bytes of each kind; `None` until a request has added something.
     bytes: Option<[usize; 3]>,
     /// Whether `bytes` may be too high. They are counted again only before a refusal.
     is_outdated: bool,
-    /// What each user has added to each kind since that was half full.
+    /// The bytes that each user has added to each kind since that kind became half full.
     added: [BTreeMap<String, usize>; 3],
 }
 
@@ -71,7 +77,8 @@ impl StoredSettings {
         );
     }
 
-    /// Counts the records of a request, unless they are too much. Removals always pass.
+    /// Adds the records of a request by `user` to the counts, or refuses the request if they would
+    /// exceed a limit. Records that only remove entries are always accepted.
     pub(super) fn admit(
         &mut self,
         (image, node_bytes): (&MetadataImage, usize),
@@ -88,9 +95,12 @@ impl StoredSettings {
                 let most = kind.bytes_max(node_bytes);
                 let after = bytes[at] + growth[at];
                 let own = this.added[at].get(user).unwrap_or(&0) + growth[at];
+                // As many bytes must stay free as this user has added above half of the limit.
                 growth[at] > 0 && after + own.min(after.saturating_sub(most / 2)) > most
             })
         };
+        // Counting the whole image is expensive, so reuse the upper bound unless it is outdated and
+        // would lead to a refusal.
         let known = self
             .bytes
             .filter(|it| !self.is_outdated || find_full(self, *it).is_none());
@@ -116,7 +126,7 @@ impl StoredSettings {
     }
 }
 
-/// What the records add to an image.
+/// The bytes that the records would add to `image`, for each kind.
 fn sum_by_kind(records: &[Record], image: &MetadataImage) -> [usize; 3] {
     let mut sums = [0; 3];
     for (kind, bytes) in records.iter().filter_map(|it| growth_of(it, image)) {
@@ -125,7 +135,8 @@ fn sum_by_kind(records: &[Record], image: &MetadataImage) -> [usize; 3] {
     sums
 }
 
-/// Partitions are admitted before their records are built, and tokens have a limit of their own.
+/// The kind of a record and the bytes that it would add to `image`. Partitions are not counted,
+/// because they are checked before their records are built. Tokens have a limit of their own.
 fn growth_of(record: &Record, image: &MetadataImage) -> Option<(Kind, usize)> {
     let texts = if let Record::Config(it) = record {
         return growth_of_option(it, image);

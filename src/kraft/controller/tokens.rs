@@ -85,7 +85,8 @@ impl ControllerState {
         Ok((record, token))
     }
 
-    /// Every node keeps all tokens, and every user may create them.
+    /// Whether a new token fits into the memory limit for tokens. The limit exists because every
+    /// node keeps all tokens and every user may create them. One requester may use a quarter of it.
     fn has_memory_for(&self, new: &DelegationTokenRecord) -> bool {
         let size = |token: &DelegationTokenRecord| {
             TOKEN_BYTES
@@ -126,7 +127,9 @@ impl ControllerState {
         move_expiry(token, now.wall_ms.saturating_add(request.period_ms))
     }
 
-    /// Moves the times of all tokens back. Clients compare these times with their own clocks.
+    /// Moves the timestamps of all tokens back after a test has advanced the clock, and removes the
+    /// tokens that have then expired. The stored timestamps must change, because clients compare
+    /// them with their own clocks.
     pub(super) fn age_tokens(&self, now: Now, request: &AgeTokens) -> ControllerResult<()> {
         let earlier = |ms: i64| ms.saturating_sub(request.by_ms);
         let records = self.image.tokens.sorted().into_iter().map(|token| {
@@ -136,7 +139,8 @@ impl ControllerState {
                 expiration_timestamp: earlier(token.expiration_timestamp),
                 ..DelegationTokenRecord::clone(token)
             };
-            // The millisecond of the jump has passed for all that follows it.
+            // Look one millisecond ahead, so that a token that expires exactly now is already gone
+            // for the requests that follow the jump.
             if aged.is_expired(now.wall_ms + 1) {
                 removal(token)
             } else {
@@ -243,6 +247,7 @@ fn check_renewer(token: &DelegationTokenRecord, principal: &Principal) -> Result
     }
 }
 
+/// Sets the expiry time of a token to `wanted_ms`, but not beyond its maximum time.
 fn move_expiry(token: &DelegationTokenRecord, wanted_ms: i64) -> ControllerResult<i64> {
     let expiration_timestamp = wanted_ms.min(token.max_timestamp);
     let record = DelegationTokenRecord {

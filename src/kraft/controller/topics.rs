@@ -78,6 +78,8 @@ impl ControllerState {
         }
     }
 
+    /// Validates one topic and adds its records to `records`. `take_quota` charges a number of
+    /// partitions to the client's controller mutation quota, and fails if the quota is exceeded.
     fn create_topic(
         &self,
         topic: &NewTopic,
@@ -137,6 +139,7 @@ impl ControllerState {
         }
     }
 
+    /// Creates the partitions of a new topic whose replicas the controller places.
     fn automatic_partitions(&self, topic: &NewTopic) -> Result<Vec<Partition>, Refusal> {
         let count = self.partitions_or_default(topic.num_partitions);
         let factor = match topic.replication_factor {
@@ -188,6 +191,7 @@ impl ControllerState {
         usable.collect()
     }
 
+    /// Creates the partitions of a new topic from the replica assignment in the request.
     fn manual_partitions(&self, topic: &NewTopic) -> Result<Vec<Partition>, Refusal> {
         let invalid = |message: &'static str| Err(Refusal::new(ErrorCode::InvalidRequest, message));
         if topic.replication_factor != -1 {
@@ -342,6 +346,7 @@ impl ControllerState {
         Decision::new(records, reply)
     }
 
+    /// Resolves one entry of a DeleteTopics request, which lists it `occurrences` times.
     fn topic_id_to_delete(
         &self,
         topic: &TopicNameOrId,
@@ -389,6 +394,8 @@ impl ControllerState {
         Ok(Decision::new(records, reply)?.without_records_if(request.validate_only))
     }
 
+    /// Validates the new partitions of one topic and adds their records to `records`. `take_quota`
+    /// charges their number to the client's controller mutation quota.
     fn add_partitions(
         &self,
         request: &NewPartitions,
@@ -403,7 +410,8 @@ impl ControllerState {
         let current_count = topic.partitions.len();
         let current_count = i32::try_from(current_count).expect("partitions are counted by int32");
         let additional = additional_partition_count(request, current_count)?;
-        // Lower levels refuse such a request too, with the text of their release.
+        // At a lower metadata.version, such a request is refused further down, with the message of
+        // the matching Kafka release.
         if additional > MAX_RECORDS && self.image.features.release() >= Release::V4_4 {
             let message = "Excessively large number of additional partitions per request.";
             return Err(Refusal::new(ErrorCode::PolicyViolation, message));
