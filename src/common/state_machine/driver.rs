@@ -5,9 +5,10 @@
 //! Only the wait for the commit is shared by events that are queued together. Responses and effects
 //! are held back until all earlier records are committed, so a read waits for the writes before it.
 //!
-//! An idle state machine is parked, and callers run it on their own threads. When the node loses the
-//! leadership of the journal, the task ends: the state machine, its queue and its pending batches
-//! are dropped, and every caller gets an error.
+//! An idle state machine is *parked*: the task puts it into a shared slot, where callers run it
+//! *inline*, on their own threads. When the node loses the leadership of the journal, the task
+//! ends: the state machine, its queue and its pending batches are dropped, and every caller gets an
+//! error.
 
 use std::any::Any;
 use std::collections::VecDeque;
@@ -141,6 +142,7 @@ struct UnfinishedEvent<M: Machine> {
     outcome: Outcome<M>,
 }
 
+/// A state machine with its journal, and the replies and effects that wait for commits.
 struct Driver<M: Machine, J, F> {
     machine: M,
     handle: WeakHandle<M>,
@@ -162,6 +164,7 @@ struct Driver<M: Machine, J, F> {
     failure: Option<Failure>,
 }
 
+/// Why an inline run on a caller's thread has to stop the state machine.
 enum Failure {
     LeadershipLost,
     Panicked(Box<dyn Any + Send>),
@@ -195,6 +198,7 @@ impl<M: Machine, J, F> IdleSlotGuard<M, J, F> {
         *self.0.driver.lock() = Some(driver);
     }
 
+    /// Takes the driver back from the slot. A failure of an inline run is raised here, on the task.
     fn unpark(&self) -> Result<Box<Driver<M, J, F>>, LeadershipLost> {
         let mut driver = self.0.driver.lock().take().ok_or(LeadershipLost)?;
         match driver.failure.take() {
@@ -301,8 +305,8 @@ impl<M: Machine, J, F> Driver<M, J, F> {
         request_id
     }
 
-    /// Records a failure for the task, which then drops the driver. The caller gets an error from
-    /// that.
+    /// Records a failure for the task, which then drops the driver. That closes the returned
+    /// channel, so the caller gets an error.
     fn fail(&mut self, trouble: Failure) -> InlineResult<M> {
         self.failure = Some(trouble);
         let request_id = self.allocate_request_id();
@@ -322,6 +326,7 @@ impl<M: Machine, J, F> Driver<M, J, F> {
             .push_back(PendingCommit { commit, results });
     }
 
+    /// Registers a channel for the reply to a request, and returns its receiving end.
     fn add_waiter(&mut self, request_id: RequestId) -> InlineResult<M> {
         let (answer, answered) = oneshot::channel();
         self.waiters.insert(request_id, answer);
@@ -367,6 +372,8 @@ where
         }
     }
 
+    /// Waits for the oldest commit, a timer or an event. Timers and events are held back while
+    /// `commits_in_flight` commits are pending.
     async fn wait_for_work(
         &mut self,
         queue: &mut mpsc::Receiver<QueuedEvent<M>>,
@@ -439,6 +446,8 @@ where
         }
     }
 
+    /// Appends the records of an outcome and collects its results, and then does the same for the
+    /// outcomes of its `after_append` steps. `caller` is `None` for a timer.
     async fn append_and_settle(
         &mut self,
         caller: Option<RequestId>,
@@ -518,6 +527,7 @@ where
         Ok(self.run_after_append(outcome.after_append, appended))
     }
 
+    /// Runs the steps that waited for the result of an append, and merges their outcomes.
     fn run_after_append(
         &mut self,
         steps: Vec<AfterAppend<M>>,
@@ -575,6 +585,7 @@ where
         }
     }
 
+    /// Sends the replies and runs the effects of events whose records are committed.
     fn complete(&mut self, results: Results<M>) {
         for (request_id, reply) in results.replies {
             if let Some(waiter) = self.waiters.remove(&request_id) {

@@ -35,7 +35,7 @@ pub trait Journal: Send {
     /// Returns a future for the commit of all records that were appended before this call.
     fn committed(&mut self) -> CommitFuture;
 
-    /// Gets [`Machine::state_bytes`](crate::Machine::state_bytes) after each replay.
+    /// The driver calls this after each replay, with the value of `Machine::state_bytes`.
     fn note_state(&mut self, _bytes: usize) {}
 }
 

@@ -43,7 +43,8 @@ pub trait Machine: Sized + 'static {
     /// Applies a record. Durable state changes only here.
     fn replay(&mut self, record: &Self::Record);
 
-    /// An estimate of the memory that the next leader needs for the durable state, if clients can make that large.
+    /// An estimate of the memory that the next leader needs to load the durable state. Only a state
+    /// machine whose state clients can make large needs to implement this.
     fn state_bytes(&self) -> usize {
         0
     }
