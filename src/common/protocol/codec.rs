@@ -38,7 +38,8 @@ pub enum Malformed {
     TooManyFields,
 }
 
-/// What a decoded message may contain. Its fields may need many times the memory of their encoding.
+/// Limits on the contents of a decoded message. They are needed because decoded fields may take
+/// many times the memory of their encoding.
 #[derive(Clone, Copy, Debug)]
 pub struct Limits {
     /// The number of elements in all arrays together. Elements of one byte do not count.
@@ -159,9 +160,9 @@ impl<'a> Reader<'a> {
         Ok(taken)
     }
 
-    /// Decodes the tagged section of a flexible version. `each` gets every tag with its value and
-    /// returns whether it knows the tag; unknown tags are skipped. Classic versions have no tagged
-    /// section.
+    /// Decodes the tagged section of a flexible version. `handle_field` gets every tag with a
+    /// reader for its value, and returns whether it has decoded the value; other tags are skipped.
+    /// Classic versions have no tagged section.
     pub fn tags(
         &mut self,
         mut handle_field: impl FnMut(u32, &mut Self) -> Result<bool, Malformed>,
@@ -267,6 +268,7 @@ impl<'a> Writer<'a> {
         }
     }
 
+    /// Encodes the value of a tagged field into a buffer of its own, to be passed to `tags`.
     pub fn tagged<T: Field>(&self, value: &T) -> Vec<u8> {
         let mut bytes = Vec::new();
         value.write(&mut Writer::new(&mut bytes, self.version, true));
@@ -281,6 +283,8 @@ impl<'a> Writer<'a> {
         }
     }
 
+    /// Encodes the length of a string or array; `None` is null. Flexible versions store the length
+    /// plus one, so that zero means null.
     fn length(&mut self, length: Option<usize>, width: LengthWidth) {
         if self.flexible {
             let length = length.map_or(0, |length| length_as_u32(length) + 1);
@@ -313,6 +317,7 @@ fn length_as_u32(length: usize) -> u32 {
     u32::try_from(length).expect("our own values stay below 4 GiB")
 }
 
+/// Implements `Field` for numbers, which are big-endian.
 macro_rules! number_fields {
     ($($ty:ty),*) => {$(
         impl Field for $ty {
@@ -349,6 +354,7 @@ impl Field for Uuid {
     }
 }
 
+/// Implements `Field` for newtypes, which are encoded like their inner type.
 macro_rules! newtype_fields {
     ($($ty:ty, $inner:ty;)*) => {$(
         impl Field for $ty {
@@ -372,6 +378,7 @@ newtype_fields! {
     DirectoryId, Uuid;
 }
 
+/// Implements `Field` for string types and their nullable forms.
 macro_rules! text_fields {
     ($($ty:ty;)*) => {$(
         impl Field for $ty {
@@ -429,7 +436,8 @@ impl Field for Bytes {
     }
 }
 
-/// Bytes that `Debug` does not show, such as a key. `==` is not for proofs: its time varies.
+/// Bytes that `Debug` does not show, such as a key. Do not verify a secret with `==`: the
+/// comparison does not take constant time.
 #[derive(Clone, Default, PartialEq, Eq)]
 pub struct SecretBytes(Bytes);
 
@@ -493,6 +501,7 @@ impl<T: Field> Field for Option<Vec<T>> {
             let left = reader.limits.elements.checked_sub(length);
             reader.limits.elements = left.ok_or(Malformed::TooManyFields)?;
         }
+        // The length is untrusted, so reserve no more memory than the remaining input has bytes.
         let affordable = reader.input.len() / size_of::<T>().max(1);
         let mut items = Vec::with_capacity(length.min(affordable));
         for _ in 0..length {
@@ -662,7 +671,8 @@ macro_rules! message {
                         is_present: {
                             let absent: $tag_ty =
                                 $crate::codec::message!(@default $($tag_default)?);
-                            // The tools print what Kafka's do, which lack our tags.
+                            // Our own tags are left out, so that our tools print the same as
+                            // Kafka's.
                             self.$tag_field != absent && $tag < $crate::tags::FIRST_OWN
                         },
                         name: stringify!($tag_field),

@@ -5,6 +5,7 @@
 use std::borrow::Cow;
 use std::fmt;
 
+/// Declares `ErrorCode` from rows of number, variant, Kafka's name and default message.
 macro_rules! error_codes {
     ($($code:literal $variant:ident $name:literal $message:literal;)*) => {
         /// An error code of the Kafka protocol.

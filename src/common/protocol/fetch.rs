@@ -53,6 +53,7 @@ struct ResponseWriter {
     /// The bytes before the first file range. The frame size in them is filled in at the end.
     frame_start: Option<BytesMut>,
     chunks: Chunks,
+    /// The number of bytes in all chunks so far, including the frame size field.
     written: usize,
 }
 
@@ -127,6 +128,7 @@ impl ResponseWriter {
         start: usize,
     ) -> anyhow::Result<Bytes> {
         if !self.is_flexible() {
+            // In classic versions, the empty records are a length field of four bytes.
             self.out.truncate(self.out.len() - 4);
             return Ok(Bytes::new());
         }
@@ -136,6 +138,7 @@ impl ResponseWriter {
         } else {
             Bytes::from_static(&[0])
         };
+        // In flexible versions, the empty records are one byte before the tagged section.
         self.out.truncate(self.out.len() - tags.len() - 1);
         debug_assert!(self.out.len() >= start);
         Ok(tags)
@@ -152,6 +155,7 @@ impl ResponseWriter {
         Ok(data.compute_size(self.version)? - plain.compute_size(self.version)? + 1)
     }
 
+    /// Writes the tagged section that ends the response.
     fn write_trailing_fields(&mut self, mut response: FetchResponse) -> anyhow::Result<()> {
         if response.node_endpoints.is_empty() && response.unknown_tagged_fields.is_empty() {
             if self.is_flexible() {
@@ -159,6 +163,8 @@ impl ResponseWriter {
             }
             return Ok(());
         }
+        // Let the crate encode the response without topics, and skip the fields that are already
+        // written: the throttle time, the error code and session id, and the count of topics.
         response.responses.clear();
         let mut whole = BytesMut::new();
         response.encode(&mut whole, self.version)?;
@@ -201,6 +207,8 @@ impl ResponseWriter {
         Ok(())
     }
 
+    /// Turns the buffered bytes into a chunk. The first chunk is only a placeholder until `finish`,
+    /// because the frame size in it is not known yet.
     fn flush_buffer(&mut self) {
         if self.out.is_empty() {
             return;

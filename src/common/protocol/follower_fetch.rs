@@ -26,7 +26,7 @@ const FINAL_EPOCH: i32 = -1;
 
 type PartitionKey = (TopicId, i32);
 
-/// What is the same in all fetches of a follower.
+/// The settings that all Fetch requests of a follower share.
 #[derive(Clone, Copy, Debug)]
 pub struct FetchSettings {
     pub follower: NodeId,
@@ -84,11 +84,13 @@ pub struct FollowerSession {
     /// The partitions that have changed since the last request, and whether the leader's copy of the
     /// session has them.
     changed: BTreeMap<PartitionKey, bool>,
+    /// The number of full requests so far, by which the order of their partitions rotates.
     full_requests: usize,
 }
 
 impl FollowerSession {
-    /// Requests that list all their partitions, and leave no session in the leader.
+    /// Creates the state for requests that list all their partitions and leave no session in the
+    /// leader.
     pub fn sessionless() -> Self {
         Self {
             epoch: FINAL_EPOCH,
@@ -109,6 +111,8 @@ impl FollowerSession {
         }
     }
 
+    /// Removes a partition from the next requests. If the leader's copy of the session has it, the
+    /// next request lists it as forgotten.
     pub fn remove(&mut self, key: PartitionKey) {
         if self.positions.remove(&key).is_some() && !*self.changed.entry(key).or_insert(true) {
             self.changed.remove(&key);
@@ -148,7 +152,8 @@ impl FollowerSession {
         }
         let changed = std::mem::take(&mut self.changed);
         if self.epoch <= 0 {
-            // A leader without a free session fills each response in the order of the request.
+            // A leader without a free session slot fills each response in the order of the request.
+            // Start with another partition each time, so that the last ones are not starved.
             let all = self.positions.iter();
             let first = self.full_requests % all.len().max(1);
             self.full_requests += 1;

@@ -83,7 +83,7 @@ impl FrameBuffer {
             self.buffer.advance(SIZE_LEN);
             let frame = self.buffer.split_to(size).freeze();
             if self.buffer.capacity() == 0 {
-                // An empty rest would keep the memory of the frame.
+                // Even an empty remainder of the buffer would keep the frame's memory allocated.
                 self.buffer = BytesMut::new();
             }
             return frame;
@@ -161,14 +161,17 @@ impl FrameBuffer {
         }
     }
 
-    /// Moves an incomplete large frame to a buffer for exactly so many of its bytes, or for those that have
-    /// arrived. Returns the former buffer, if it was another.
+    /// Moves an incomplete large frame to a buffer with room for exactly `bytes` of the frame, or
+    /// for the bytes that have arrived if these are more. Returns the former buffer if it was
+    /// replaced.
     pub fn fit_large_frame(&mut self, bytes: usize) -> Option<BytesMut> {
         let capacity = self.buffer.len().max(SIZE_LEN + bytes);
         (self.missing_large_frame_bytes().is_some() && self.buffer.capacity() != capacity)
             .then(|| self.move_to_buffer_of(capacity))
     }
 
+    /// Copies the received bytes to a new buffer of this capacity, and returns the old one,
+    /// cleared.
     fn move_to_buffer_of(&mut self, capacity: usize) -> BytesMut {
         let mut kept = BytesMut::with_capacity(capacity);
         kept.extend_from_slice(&self.buffer);
@@ -198,6 +201,8 @@ impl FrameBuffer {
     /// Reserves memory for the rest of the next frame, which has this size.
     pub fn reserve_for(&mut self, size: usize) {
         let missing = SIZE_LEN + size - self.buffer.len();
+        // The announced size is untrusted. Beyond `RESERVED_BYTES_MAX`, reserve only as many bytes
+        // as the peer has already sent.
         let earned = RESERVED_BYTES_MAX.max(self.buffer.len());
         self.buffer.reserve(missing.min(earned));
     }

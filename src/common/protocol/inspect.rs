@@ -47,6 +47,7 @@ impl<'a> Content<'a> {
     }
 }
 
+/// Implements `Inspect` for types that have the same content in every version.
 macro_rules! inspect {
     ($($($ty:ty),+ => |$value:ident| $content:expr;)*) => {$($(
         impl Inspect for $ty {

@@ -12,6 +12,7 @@ use crate::error::Refusal;
 
 const VERSIONS: VersionRange = VersionRange { min: 0, max: 0 };
 
+/// Declares a request type for each API key, whose body is opaque bytes, and `is_private`.
 macro_rules! private_requests {
     ($($(#[$doc:meta])* $name:ident = $key:literal;)*) => {
         pub fn is_private(key: i16) -> bool {

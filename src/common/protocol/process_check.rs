@@ -1,5 +1,6 @@
 //! The tagged field of ApiVersions with which a controller checks that a connection leads straight
-//! to a certain process. The response only compares, so it reveals no address to a client.
+//! to a certain process. The response contains only the result of the comparison, so it reveals no
+//! address to a client.
 
 use core::net::SocketAddr;
 

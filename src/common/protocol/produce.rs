@@ -61,6 +61,7 @@ impl SuccessResponseSizes {
             .responses
             .iter()
             .map(|topic| self.topic_size(topic));
+        // The frame size and the correlation id.
         let frame = 4 + 4 + self.tags_size();
         let throttle_time = 4 + self.tags_size();
         frame + self.count_size(response.responses.len()) + topics.sum::<usize>() + throttle_time
@@ -83,11 +84,13 @@ impl SuccessResponseSizes {
         } else {
             0
         };
+        // An empty list of record errors and a null error message.
         let no_errors = match self.version {
             FLEXIBLE_SINCE.. => 2,
             RECORD_ERRORS_SINCE.. => 4 + 2,
             _ => 0,
         };
+        // The index, the error code, the base offset and the log append time come first.
         4 + 2 + 8 + 8 + log_start + no_errors + self.tags_size()
     }
 

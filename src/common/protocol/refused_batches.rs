@@ -31,15 +31,16 @@ const RETRY_TIME: Duration = Duration::from_secs(2);
 /// The longest usual time limit of a request. A client closes its connection after that time.
 pub const REQUEST_TIME_MAX: Duration = Duration::from_secs(60);
 
-/// The new batches in a row, after [`RETRY_TIME`], that show a producer which repeats none. That is
-/// twice as many as it can have under way.
+/// If this many new batches arrive in a row after `RETRY_TIME`, the producer is assumed not to
+/// retry the refused batch. That is twice the number of batches that it can have in flight.
 const BATCHES_BEHIND_MAX: u8 = 10;
 
 /// The most refusals that a connection remembers one by one.
 const REFUSALS_MAX: usize = 1024;
 
-/// The error for a batch that only has to wait for another one. All clients repeat such a batch, and
-/// take it for not stored. Kafka uses this code in the same way while it verifies a transaction.
+/// The error for a batch that only has to wait for another one. All clients retry a batch after
+/// this error, and treat it as not stored. Kafka uses this code in the same way while it verifies a
+/// transaction.
 pub const TRY_AGAIN: ErrorCode = ErrorCode::NotEnoughReplicas;
 
 /// The batches of one producer for one partition.
@@ -82,21 +83,24 @@ pub struct RefusedBatches {
     by_stream: FastMap<BatchStream, Refused>,
     /// The time of the last refusal, until that has expired.
     latest: Option<Instant>,
-    /// The time at which refusals were forgotten because of their number.
+    /// When the table was last cleared because it was full. For `REQUEST_TIME_MAX` after that, a
+    /// stream without an entry may have had a refusal.
     overflow: Option<Instant>,
 }
 
+/// A refused batch, for which the later batches of its stream wait.
 #[derive(Clone, Copy, Debug)]
 struct Refused {
     epoch: i16,
     /// The first sequence of the batch that has to come first.
     sequence: i32,
+    /// When that batch was refused.
     time: Instant,
     behind: Behind,
     /// The first sequence of the batch that has arrived last.
     last_sequence: i32,
     last_time: Instant,
-    /// Counts up to [`BATCHES_BEHIND_MAX`].
+    /// The new batches that have arrived since `RETRY_TIME` passed, up to `BATCHES_BEHIND_MAX`.
     batches_behind: u8,
 }
 
@@ -168,7 +172,8 @@ impl RefusedBatches {
         let earlier = self.by_stream.get(&stream).filter(|it| it.precedes(batch));
         let earlier = earlier.copied();
         let Some(behind) = reason_to_wait(batch, result) else {
-            // An invalid batch says nothing about the one before it.
+            // A batch that is refused as invalid does not show that the earlier refused batch was
+            // stored or given up, so the entry for that one stays.
             if result == ErrorCode::None || earlier.is_none() {
                 self.by_stream.remove(&stream);
             }
@@ -191,6 +196,7 @@ impl RefusedBatches {
         self.latest = Some(now);
     }
 
+    /// Removes expired refusals. If that frees less than half of the table, it is cleared.
     fn make_room(&mut self, now: Instant) {
         self.by_stream
             .retain(|_, it| now - it.last_time <= REQUEST_TIME_MAX);
@@ -203,6 +209,7 @@ impl RefusedBatches {
 }
 
 impl Refused {
+    /// Whether the refused batch comes before `batch` in the same producer epoch.
     fn precedes(&self, batch: &BatchHeader) -> bool {
         self.epoch == batch.producer_epoch && is_after(batch.base_sequence, self.sequence)
     }
@@ -213,7 +220,8 @@ fn is_after(sequence: i32, other: i32) -> bool {
     (1..=i32::MAX / 2).contains(&(sequence.wrapping_sub(other) & i32::MAX))
 }
 
-/// Why the batches behind one with this result wait; `None` if no client repeats that one.
+/// Returns why later batches must wait after `batch` got this result, or `None` if no client
+/// retries it.
 #[expect(
     clippy::wildcard_enum_match_arm,
     reason = "all other results are final"

@@ -56,6 +56,7 @@ impl<'a> SimpleFetch<'a> {
         let int32 = |fields: &mut Fields<'_>| fields.array().map(i32::from_be_bytes);
         let expect = |fields: &mut Fields<'_>, value| (int32(fields)? == value).then_some(());
         if version < REPLICA_STATE_SINCE {
+            // The replica id is -1 for a consumer.
             expect(&mut fields, -1)?;
         }
         let _max_wait_ms = int32(&mut fields)?;

@@ -1,4 +1,7 @@
 //! Reads the fields of a request in place, as long as they have their simplest form.
+//!
+//! The simplest form is what the fast paths for Produce and Fetch accept: valid UTF-8, no tagged
+//! fields, and arrays of one element. Any other request is left to the general decoder.
 
 use std::ops::RangeInclusive;
 
@@ -86,6 +89,7 @@ impl<'a> Fields<'a> {
         (self.length()? == 1).then_some(())
     }
 
+    /// Reads a nullable string. `Some(None)` is null, and `None` is a string that cannot be read.
     pub(super) fn string(&mut self) -> Option<Option<&'a str>> {
         let length = if self.is_flexible {
             self.compact_length()?

@@ -48,6 +48,7 @@ impl<'a> ProduceTarget<'a> {
         let client_id = fields.string()?;
         fields.is_flexible = version >= FLEXIBLE_SINCE;
         fields.no_tags()?;
+        // The transactional id must be null.
         fields.string()?.is_none().then_some(())?;
         let acks = i16::from_be_bytes(fields.array()?);
         let timeout_ms = i32::from_be_bytes(fields.array()?);
@@ -110,7 +111,9 @@ pub fn without_records(received: &[u8]) -> Option<Vec<u8>> {
     )
 }
 
-/// Also returns the fields after it. `count_max` limits the topics, and the partitions of the first.
+/// Reads the topic and index of the first partition, and returns them with a reader for the rest.
+/// Returns `None` if the request has more than `count_max` topics, or more than that many
+/// partitions in its first topic.
 fn read_first_partition<'a>(
     start: &RequestStart<'a>,
     count_max: usize,

@@ -1,5 +1,6 @@
-//! The proof that a crash has taken no acknowledged record from a broker. Its log directories store
-//! it, and the registration of its next process carries it to the controller.
+//! A *sync proof* states that a broker synced every record of certain topics to disk before it
+//! acknowledged the record, so that a crash has lost none of them. The broker's log directories
+//! store the proof, and its next process sends it to the controller when it registers.
 
 use std::collections::BTreeSet;
 
@@ -21,7 +22,7 @@ message! {
 }
 
 impl SyncProof {
-    /// What both proofs state.
+    /// The processes and topics that both proofs cover.
     pub fn intersection(mut self, other: Self) -> Self {
         self.processes.retain(|it| other.processes.contains(it));
         self.topics = self.topics.intersection(&other.topics);

@@ -8,6 +8,7 @@ use bytes::Bytes;
 
 use crate::codec::{self, Field, Limits, Reader};
 
+/// The lowest tag that Barnabas uses for its own fields.
 pub const FIRST_OWN: i32 = 1000;
 
 /// In an Envelope response: the high watermark of the metadata log after the request, as 64 bits.

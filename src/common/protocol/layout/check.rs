@@ -1,4 +1,9 @@
 //! Checks a request before it is decoded, and estimates the memory that it will need.
+//!
+//! A *layout* lists the field types of one version of a request (see `requests.txt`). In it, a
+//! *name* is a string or id that identifies an *entry*, such as a topic or group. A handler may
+//! copy a name for each array element that follows it. A request whose entries can each have a
+//! large response may repeat the same entry only a few times.
 
 use std::borrow::Cow;
 use std::collections::HashMap;
@@ -14,15 +19,15 @@ use barnabas_base::varint;
 
 /// The keys of Kafka's APIs are below this number.
 const KEYS: usize = 128;
-/// The memory of an element includes copies of names of this length.
+/// The estimate for one array element already includes copies of names up to this length.
 const USUAL_NAME_BYTES: usize = 64;
 /// A string is copied for the handler, a record or an error message, the response and its frame.
 const COPIES: usize = 4;
 /// The decoder keeps unknown tagged fields in a B-tree, whose first node has this size.
 const TAGGED_FIELD_BYTES: usize = 512;
 
-/// The highest limit of a node whose operator has not raised it. A multiple of it admits as many times
-/// the repeats.
+/// The highest memory limit for a request that applies by default. If an operator raises the limit
+/// to a multiple of this, a request may repeat an entry that many times as often.
 pub const DEFAULT_BYTES_MAX: usize = 384 << 20;
 
 /// What the check has found out about a request.
@@ -30,11 +35,13 @@ pub const DEFAULT_BYTES_MAX: usize = 384 << 20;
 pub struct Estimate {
     /// The memory for its execution and its response, apart from its frame and from stored data.
     pub bytes: usize,
+    /// Whether the request has a tagged field that its layout lists.
     pub has_known_tags: bool,
 }
 
-/// Guarantees that every length in `body` is true, and that the estimate is at most `bytes_max`.
-/// Malformed UTF-8, which the decoder would refuse, is replaced as in Java.
+/// Guarantees that every length in `body` fits the bytes that follow it, and that the estimated
+/// memory is at most `bytes_max`. Malformed UTF-8, which the decoder would refuse, is replaced in
+/// `body` as Java would replace it.
 pub fn check(key: i16, version: i16, body: &mut Bytes, bytes_max: usize) -> Checked<Estimate> {
     let layout = find(key, version).ok_or(BadRequest::Unknown)?;
     let costs = Costs {
@@ -49,6 +56,7 @@ pub fn check(key: i16, version: i16, body: &mut Bytes, bytes_max: usize) -> Chec
         *body = repair_strings(layout, body)?;
         return check(key, version, body, bytes_max);
     }
+    // Skip the second pass for a request that is too small to have more than `most` elements.
     if let Some(most) = layout.repeats_max
         && costs.estimate.bytes > usize::from(most) * layout.element_bytes
     {
@@ -65,6 +73,7 @@ pub fn check(key: i16, version: i16, body: &mut Bytes, bytes_max: usize) -> Chec
     Ok(costs.estimate)
 }
 
+/// The layout of one version of an API. The layouts of an API are parsed on first use.
 fn find(key: i16, version: i16) -> Option<&'static Layout> {
     static LAYOUTS: [OnceLock<Vec<Layout>>; KEYS] = [const { OnceLock::new() }; KEYS];
     let all = LAYOUTS
@@ -133,8 +142,10 @@ impl Visitor for Costs {
     }
 }
 
-/// Counts the innermost elements by a hash of their names, which is its scope.
+/// Counts how often each innermost array element occurs. An element is identified by a hash of its
+/// own names and those of the structs around it, which this visitor keeps as its `Scope`.
 struct Repeats {
+    /// How often one entry may occur.
     most: usize,
     counts: HashMap<Scope, usize>,
     /// Whether the current element has elements of its own, which count in its place.
@@ -175,6 +186,7 @@ impl Visitor for Repeats {
     }
 }
 
+/// Copies the body with each malformed UTF-8 sequence replaced and the string lengths adjusted.
 #[cold]
 fn repair_strings(layout: &Layout, body: &[u8]) -> Checked<Bytes> {
     let repair = Repair {
@@ -190,6 +202,7 @@ fn repair_strings(layout: &Layout, body: &[u8]) -> Checked<Bytes> {
 
 struct Repair<'a> {
     is_flexible: bool,
+    /// The rest of the body, which has not been copied to `repaired` yet.
     uncopied: &'a [u8],
     repaired: Checked<Vec<u8>>,
 }

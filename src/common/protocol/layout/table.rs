@@ -10,7 +10,9 @@ const VALID: &str = "a test reads each row of the table";
 pub(super) struct Layout {
     pub(super) version: i16,
     pub(super) is_flexible: bool,
+    /// The estimated memory for one array element, from decoding to the encoded response.
     pub(super) element_bytes: usize,
+    /// How often a request may repeat an entry; `None` if there is no limit.
     pub(super) repeats_max: Option<u8>,
     pub(super) body: Struct,
 }
@@ -21,11 +23,11 @@ pub(super) struct Struct {
     pub(super) tagged: Vec<(u32, Field)>,
 }
 
-/// The head of the table explains each kind.
+/// The kinds of fields. The comment at the top of `requests.txt` explains each of them.
 #[derive(Debug)]
 #[repr(u8)]
 pub(super) enum Field {
-    /// Consecutive values of this size in all.
+    /// One or more consecutive fixed-size values, with their total size in bytes.
     Fixed(usize),
     Text,
     Name,
@@ -69,6 +71,8 @@ fn versions(range: &str) -> RangeInclusive<i16> {
     first.parse().unwrap_or(0)..=last.parse().unwrap_or(i16::MAX)
 }
 
+/// Reads fields up to the closing bracket, and keeps those that exist in `version`. Adjacent
+/// fixed-size fields are merged, so that a request is checked in fewer steps.
 fn read_struct(words: &mut Words<'_>, version: i16) -> Struct {
     let mut read = Struct::default();
     while let Some(word) = words.next().filter(|it| !["]", "}"].contains(it)) {

@@ -1,4 +1,7 @@
 //! Steps through the body of a request by its layout, checks each length, and allocates nothing.
+//!
+//! A *layout* lists the field types of one version of a request (see `requests.txt`). In it, a
+//! *name* is a string or id that identifies an entry of the request, such as a topic or group.
 
 use super::table::{Field, Layout, Struct};
 use crate::text::STRING_BYTES_MAX;
@@ -29,13 +32,14 @@ pub enum BadRequest {
 
 pub(super) type Checked<T = ()> = Result<T, BadRequest>;
 
-/// What a visitor keeps of the names so far, in a struct and the structs around it.
+/// A value that a visitor derives from the names it has seen in the current struct and the structs
+/// around it. Each array element starts with a copy of the enclosing scope.
 pub(super) type Scope = u64;
 
 /// Gets the parts of a request in their order.
 pub(super) trait Visitor {
-    /// `start` is the number of bytes that were left before the length of the string, and `end`
-    /// that after its content.
+    /// Visits a string. Its position is counted from the end of the body: `start` is the number of
+    /// bytes left before its length field, and `end` the number left after its content.
     fn text(&mut self, _text: &[u8], _start: usize, _end: usize) {}
 
     fn name(&mut self, _name: &[u8], _scope: &mut Scope) {}
@@ -60,7 +64,7 @@ pub(super) trait Visitor {
     fn tagged_field(&mut self, _is_known: bool) {}
 }
 
-/// As in Kafka, bytes may follow the last field.
+/// Passes each field of `body` to the visitor. As in Kafka, bytes may follow the last field.
 pub(super) fn walk<V: Visitor>(layout: &Layout, body: &[u8], visitor: V) -> Checked<V> {
     let mut walk = Walk {
         rest: body,
@@ -123,7 +127,8 @@ impl<'a, V: Visitor> Walk<'a, V> {
             }
             Field::Array(element) => self.array(element, *scope)?,
             Field::Struct(layout) => self.fields(layout, scope)?,
-            // Decoders differ on the meaning of other markers.
+            // The marker is 1 for a struct and negative for null. Other values are refused, because
+            // decoders differ on their meaning.
             Field::Nullable(layout) => match self.take(1)? {
                 [1] => self.fields(layout, scope)?,
                 [0x80..=0xff] => {}
@@ -155,7 +160,8 @@ impl<'a, V: Visitor> Walk<'a, V> {
             let known = layout.tagged.iter().find(|it| it.0 == tag);
             self.visitor.tagged_field(known.is_some());
             match known {
-                // The decoder ignores the size of such a field.
+                // The decoder reads a known field by its type and ignores its declared size, so
+                // this check must do the same.
                 Some((_, field)) => self.field(field, scope)?,
                 None => _ = self.take(size as usize)?,
             }
@@ -184,7 +190,8 @@ impl<'a, V: Visitor> Walk<'a, V> {
         }
     }
 
-    /// Null has the length 0. The decoder refuses it where it is not allowed.
+    /// Reads a length field, which has `CLASSIC_BYTES` bytes in versions that are not flexible.
+    /// Null counts as length 0; the decoder refuses it later where it is not allowed.
     #[inline]
     fn length<const CLASSIC_BYTES: usize>(&mut self) -> Checked<usize> {
         if self.is_flexible {

@@ -93,7 +93,8 @@ pub(super) fn decode<M: Field>(
     Ok(message)
 }
 
-/// Responses have only these limits, since they have no layout.
+/// The limits for decoding these messages. For responses they are the only protection, since the
+/// check in `layout` covers only requests.
 pub(super) const LIMITS: Limits = Limits {
     elements: 2 << 20,
     array_elements: ARRAY_ELEMENTS_MAX,

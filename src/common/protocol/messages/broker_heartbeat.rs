@@ -1,7 +1,8 @@
 //! BrokerHeartbeat: v1 failed log directories (KIP-858) · v2 cordoned log directories (KIP-1066).
 //!
-//! The tags from 1001 on are ours. With them, the controller asks for logs that it has to compare,
-//! and the next heartbeat describes them. So it needs no login at the brokers.
+//! The tags from 1001 on are ours. With them, the controller asks for the logs that it has to
+//! compare before an election, and the broker describes them in its next heartbeat. The controller
+//! thus needs no credentials for the listeners of the brokers.
 
 use super::api::api;
 use crate::codec::message;

@@ -80,7 +80,8 @@ impl WritableTxnMarker {
         self.transaction_version >= EPOCH_BUMP_VERSION || self.has_next_epoch.0.is_some()
     }
 
-    /// States this in the form of each version.
+    /// Records that the marker has the epoch of the producer's next transaction: in the transaction
+    /// version for request version 2, and in our tagged field for version 1.
     pub fn set_has_next_epoch(&mut self) {
         self.transaction_version = EPOCH_BUMP_VERSION;
         self.has_next_epoch = TagContent(Some(Default::default()));

@@ -71,6 +71,7 @@ impl CommonHeader {
         let mut fields = Fields(bytes);
         let offset = fields.i64().ok_or(short)?;
         let length = fields.i32().ok_or(short)?;
+        // Skip the leader epoch, which is the checksum in the older formats.
         fields.i32().ok_or(short)?;
         let magic = fields.i8().ok_or(short)?;
         let size = usize::try_from(length)

@@ -179,6 +179,7 @@ impl BatchBuilder {
         }
         self.header.max_timestamp = self.header.max_timestamp.max(timestamp);
         let timestamp_delta = timestamp.wrapping_sub(self.header.base_timestamp);
+        // The first byte holds the attributes of the record, which are always 0.
         let size = 1
             + varlong_len(timestamp_delta)
             + varint::signed_len(offset_delta)

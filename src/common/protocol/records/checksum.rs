@@ -14,9 +14,10 @@ pub fn crc32c_append(crc: u32, bytes: &[u8]) -> u32 {
     crc_as_u32(digest.finalize())
 }
 
-/// Computes how a change at the start of some data affects the checksum of the whole. `difference`
-/// is the XOR of the old and new checksums of the changed part, and `len` is the number of
-/// unchanged bytes after it. The result is the XOR of the old and new checksums of the whole.
+/// Computes how a change at the start of some data affects the checksum of the whole.
+/// `difference_at_start` is the XOR of the old and new checksums of the changed part, and
+/// `following_bytes` is the number of unchanged bytes after it. The result is the XOR of the old
+/// and new checksums of the whole.
 pub(crate) fn crc_difference_after(difference_at_start: u32, following_bytes: usize) -> u32 {
     let mut shifted = difference_at_start;
     for (bit, power) in APPENDED_ZEROS_FACTORS.iter().enumerate() {

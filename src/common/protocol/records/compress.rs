@@ -91,12 +91,13 @@ impl Compression {
     }
 }
 
-/// Room for records that do not shrink. A growing buffer would leave copies behind, while unused pages are free.
+/// Allocates an output buffer that is large enough even if the records do not shrink. A growing
+/// buffer would be copied repeatedly, while pages that are never written cost no memory.
 fn output_for(records: &[u8]) -> Vec<u8> {
     Vec::with_capacity(records.len() + records.len() / 256 + 64)
 }
 
-/// Decompresses `bytes` into memory. Fails if the result has more than `limit` bytes.
+/// Decompresses `bytes` into memory. Fails if the result has more than `size_limit` bytes.
 pub fn decompress(codec: Codec, bytes: &[u8], size_limit: u64) -> io::Result<Vec<u8>> {
     let mut out = Vec::new();
     Decompressor::new(codec, bytes, size_limit)?.read_to_end(&mut out)?;
@@ -248,6 +249,7 @@ impl<'a> SnappyReader<'a> {
         Ok(Some(block))
     }
 
+    /// Decompresses the next block once the current one is read. Returns false at the end.
     fn fill_block(&mut self) -> io::Result<bool> {
         while self.position == self.block.len() {
             let Some(packed) = self.next_block()? else {

@@ -176,7 +176,8 @@ impl<'a> LegacyBatch<'a> {
         }))
     }
 
-    /// Determines how to read the messages in a wrapper. `last` is the offset of the last one.
+    /// Determines the base offset and timestamp for the messages in a wrapper. `last_inner_offset`
+    /// is the offset field of the last one, or `None` if the wrapper is empty.
     fn wrapper_context(&self, last_inner_offset: Option<i64>) -> Result<WrapperContext, BadRecord> {
         let last = last_inner_offset.ok_or(BadMessages::Empty)?;
         let is_stamped = self.timestamp_type() == TimestampType::LogAppendTime;
@@ -373,6 +374,7 @@ struct MessageHeader {
 impl MessageHeader {
     /// Parses the start of a message. The caller has validated the size field.
     fn parse(bytes: &[u8; MESSAGE_HEADER_LEN]) -> Self {
+        // The first 12 bytes are the offset and the size.
         let [prefix @ .., _, _, _, _, _, _, _, _, _, _, _, _, _, _] = bytes;
         let (offset, size) = parse_offset_and_size(prefix);
         let [.., magic, attributes, a, b, c, d, e, f, g, h] = *bytes;

@@ -80,8 +80,11 @@ struct Match {
 /// latest.
 struct MatchFinder<'a> {
     input: &'a [u8],
+    /// The maximum number of earlier positions that one search examines.
     attempts: usize,
+    /// For each hash of four bytes, the latest position with that hash.
     latest_positions: Vec<u32>,
+    /// For each position, the previous one with the same hash.
     previous_positions: Vec<u32>,
 }
 
@@ -141,6 +144,7 @@ impl<'a> MatchFinder<'a> {
             .first_chunk()
             .copied()
             .unwrap_or_default();
+        // Knuth's multiplicative hash.
         let mixed = u32::from_le_bytes(bytes).wrapping_mul(2_654_435_761);
         (mixed >> (u32::BITS - HASH_BITS)) as usize
     }

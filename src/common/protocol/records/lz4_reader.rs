@@ -1,7 +1,8 @@
 //! Reads an LZ4 frame of version 1 with independent blocks. Java clients can read no other frames, so
 //! these must not get into a log (Lz4BlockInputStream). Data after the frame is ignored, as there.
 //!
-//! `lz4_flex` decompresses the blocks. Its own reader of frames clears 64 KiB for each batch.
+//! `lz4_flex` decompresses the blocks. Its frame reader is not used, because it would zero 64 KiB
+//! for each batch.
 
 use std::hash::Hasher;
 use std::io::{self, Read};
@@ -29,6 +30,7 @@ pub(super) struct Lz4Reader<'a> {
     missing_bytes: Option<u64>,
     content_hash: Option<XxHash32>,
     block: Scratch,
+    /// The part of `block` that is decompressed and not yet returned.
     unread: Range<usize>,
     has_ended: bool,
 }
@@ -112,6 +114,7 @@ impl<'a> Lz4Reader<'a> {
         Ok(())
     }
 
+    /// Reads the next four bytes of the frame and compares them with `hash`.
     fn check(&mut self, hash: u32) -> io::Result<()> {
         if take(&mut self.rest)? == hash.to_le_bytes() {
             Ok(())
@@ -143,6 +146,7 @@ pub(super) fn fix_header_checksum(frame: &[u8]) -> io::Result<Vec<u8>> {
 /// The position and the correct value of the checksum that ends the header.
 fn header_checksum(frame: &[u8]) -> io::Result<(usize, u8)> {
     let flags = *frame.get(MAGIC.len()).ok_or_else(incomplete)?;
+    // Four magic bytes, the flags and the block size, and eight more bytes for a content size.
     let end = if flags & CONTENT_SIZE == 0 { 6 } else { 14 };
     let hash = XxHash32::oneshot(0, frame.get(MAGIC.len()..end).ok_or_else(incomplete)?);
     Ok((end, hash.to_le_bytes()[1]))

@@ -3,6 +3,9 @@
 //! [`validate_records`] validates all records of a batch without copying them. For a compressed batch it keeps
 //! only a small window of the decompressed stream in memory. [`Records`] decompresses a batch into
 //! memory and iterates over its records. Header keys may repeat and need not be valid UTF-8.
+//!
+//! The parameter `index` of the parsing functions is the position of the record in its batch, which
+//! errors report.
 
 use std::borrow::Cow;
 use std::io::{self, Read};
@@ -127,6 +130,7 @@ fn validate_record(source: &mut impl RecordSource, index: i32) -> Result<RecordS
         .position()
         .checked_add(size)
         .ok_or(BadRecord::Malformed { index })?;
+    // Skip the attributes of the record, which are unused.
     source.skip(1, index)?;
     let timestamp_delta = source.varlong(index)?;
     let offset_delta = source.varint(index)?;
@@ -167,6 +171,7 @@ fn skip_nullable(
     }
 }
 
+/// Skips `len` bytes, which must not reach beyond the position `end` where the record ends.
 #[inline(always)]
 fn skip_within(
     source: &mut impl RecordSource,
@@ -237,6 +242,7 @@ const VARINT_BYTES_MAX: usize = 10;
 struct StreamSource<'a> {
     stream: Decompressor<'a>,
     window: Scratch,
+    /// The unread bytes are `window[start..end]`.
     start: usize,
     end: usize,
     /// The number of bytes that were read and are no longer in the window.
@@ -348,8 +354,11 @@ fn take_varint(input: &mut &[u8], index: i32) -> Result<i32, BadRecord> {
     if let [byte @ 0..0x80, rest @ ..] = input {
         let raw = i32::from(*byte);
         *input = rest;
+        // Decode the zig-zag encoding.
         return Ok((raw >> 1) ^ -(raw & 1));
     }
+    // A 32-bit varint has at most five bytes. With fewer left, a failure means that input is
+    // missing.
     let cut = input.len() < 5;
     varint::take_signed(input).ok_or_else(|| varint_error(cut, index))
 }

@@ -1,12 +1,12 @@
-//! Buffers that a thread keeps from one batch to the next. Clearing a new one would take longer than
-//! the decompression of a small batch.
+//! Buffers that a thread keeps from one batch to the next. Zeroing a new buffer would take longer
+//! than decompressing a small batch.
 
 use std::cell::RefCell;
 use std::ops::{Deref, DerefMut};
 
 /// The size of the LZ4 blocks that clients write by default.
 const KEPT_BYTES_MAX: usize = 64 << 10;
-/// A validation has a block and a window.
+/// Validating a batch uses two buffers at once: an LZ4 block and the window over the records.
 const KEPT_BUFFERS_MAX: usize = 2;
 
 thread_local! {
