@@ -1,7 +1,9 @@
-//! What a broker announces in its registration, so that all nodes decide alike where its options matter.
+//! Facts about its own options that a broker announces in its registration, so that all nodes make
+//! the same decisions where these options matter.
 //!
-//! An announcement is a supported feature that is never turned on. The controllers of Apache Kafka and of
-//! earlier releases store features that they do not know, but no unknown field of a registration.
+//! An announcement is encoded as a supported feature that is never enabled. The controllers of
+//! Apache Kafka and of earlier releases store unknown features, but would drop an unknown field of
+//! a registration.
 
 use super::image::brokers::{BrokerRegistration, SupportedLevels};
 
@@ -11,7 +13,8 @@ pub const LEVELS: SupportedLevels = SupportedLevels { min: 0, max: 1 };
 /// The broker has `schema.registry.address`.
 pub const SCHEMA_REGISTRY: &str = "barnabas.schema.registry";
 
-/// The broker has several listeners, and reaches other brokers at this one.
+/// The announcement that a broker with several listeners connects to other brokers through the
+/// listener `name`.
 pub fn inter_broker_listener(name: &str) -> String {
     format!("barnabas.inter.broker.listener.{name}")
 }

@@ -68,7 +68,7 @@ pub fn is_coordinator_topic(topic: &str) -> bool {
 pub fn schemas_options(replicas: usize) -> [(&'static str, &'static str); 4] {
     [
         ("cleanup.policy", "compact"),
-        // Records name an id for ever, so it must outlast a loss of power.
+        // Records refer to a schema by its id indefinitely, so the id must survive a power loss.
         ("flush.messages", "1"),
         ("min.insync.replicas", if replicas >= 3 { "2" } else { "1" }),
         ("unclean.leader.election.enable", "false"),

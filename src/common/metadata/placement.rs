@@ -5,6 +5,9 @@
 //! on an unfenced broker, so that the partition has a leader. Other replicas are placed on fenced
 //! brokers only if a rack has no more unfenced ones. The order of racks and brokers is shuffled
 //! after as many partitions as there are unfenced brokers.
+//!
+//! In this file, an *epoch* is the number of the partition that is being placed, counted from 0
+//! within one call. It is unrelated to leader epochs.
 
 use barnabas_base::NodeId;
 use barnabas_protocol::error::{ErrorCode, Refusal};
@@ -74,12 +77,15 @@ pub fn place_replicas(
 #[derive(Default)]
 struct BrokerList {
     brokers: Vec<NodeId>,
+    /// The number of brokers already returned for the current partition.
     index: usize,
+    /// The position in `brokers` at which the current partition starts.
     offset: usize,
     epoch: usize,
 }
 
 impl BrokerList {
+    /// The next broker for the partition `epoch`, or `None` once all have been returned for it.
     fn next(&mut self, epoch: usize) -> Option<NodeId> {
         if self.brokers.is_empty() {
             return None;
@@ -114,8 +120,10 @@ impl Rack<'_> {
 
 struct RackList<'a> {
     racks: Vec<Rack<'a>>,
+    /// The number of unfenced brokers in all racks.
     unfenced: usize,
     epoch: usize,
+    /// The rack at which the next partition starts.
     offset: usize,
     below: RandomBelow<'a>,
 }
@@ -181,6 +189,7 @@ impl<'a> RackList<'a> {
         placed
     }
 
+    /// Takes the next unfenced broker, and returns it with the index of its rack.
     fn next_leader(&mut self) -> (NodeId, Option<usize>) {
         let mut at = self.offset;
         loop {

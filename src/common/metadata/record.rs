@@ -25,6 +25,7 @@ pub const NO_LEADER_CHANGE: NodeId = NodeId(-2);
 /// The leader id of a partition without a leader.
 pub const NO_LEADER: NodeId = NodeId(-1);
 
+/// Declares `Record` from rows of record type, variant, body and supported versions.
 macro_rules! records {
     ($($kind:literal $variant:ident($body:ident) 0..=$last:literal;)*) => {
         /// A record of the metadata log.

@@ -7,7 +7,7 @@ use super::image::features::{
 };
 use super::version::{METADATA_VERSION, MetadataVersion};
 
-/// The names of the levels of metadata.version, from [`MetadataVersion::OLDEST`] on.
+/// The names of the levels of metadata.version, from `MetadataVersion::OLDEST` (level 7) on.
 const NAMES: [&str; 27] = [
     "3.3-IV3", "3.4-IV0", "3.5-IV0", "3.5-IV1", "3.5-IV2", "3.6-IV0", "3.6-IV1", "3.6-IV2",
     "3.7-IV0", "3.7-IV1", "3.7-IV2", "3.7-IV3", "3.7-IV4", "3.8-IV0", "3.9-IV0", "4.0-IV0",

@@ -2,6 +2,8 @@
 //! log, a value begins with the frame version, the type and the version of the record.
 //!
 //! What Kafka's records lack is in their `custom_metadata`, which belongs to the plug-in.
+//!
+//! `__remote_log_metadata` is called the *list* here, because it lists the remote segments.
 
 use bytes::Bytes;
 
@@ -27,6 +29,7 @@ pub const IF_UNFINISHED: &[u8] = b"barnabas: if unfinished";
 /// The custom metadata of a deletion that applies only if no copy of the partition was declared
 /// finished after a certain offset. That offset follows these bytes.
 pub const IF_UNUSED_SINCE: &[u8] = b"barnabas: if unused since ";
+/// The first bytes of custom metadata that contains an `Origin`.
 const ORIGIN_PREFIX: &[u8] = b"barnabas";
 
 message! {

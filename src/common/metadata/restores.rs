@@ -1,4 +1,7 @@
-//! What the metadata says of a restore from the backup.
+//! The metadata about a restore from the backup.
+//!
+//! A *cut* is a consistent snapshot of the cluster in the backup. A *rehearsal* is a restore that
+//! only reads from the remote store, which still belongs to the original cluster.
 
 use std::ops::Range;
 
@@ -9,13 +12,14 @@ use crate::names::CLUSTER_METADATA_TOPIC;
 use crate::record::{ConfigRecord, Record};
 use barnabas_base::{LeaderEpoch, NodeId, TopicId, Uuid};
 
-/// An option of `__cluster_metadata`. No request can change it, since no topic has that name.
+/// The name under which a `Restore` is stored, as a topic option of `__cluster_metadata`. No
+/// request can change it, since no topic has that name.
 const OPTION: &str = "barnabas.restore";
 
 /// The id of `__remote_log_metadata` in each rehearsal, by which tools recognize one.
 pub const REHEARSAL_LIST_ID: TopicId = TopicId(Uuid(*b"rehearsal's list"));
 
-/// The restore that has founded a cluster.
+/// The restore from which a cluster was created.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Restore {
     /// The name of the cut from which brokers load their replicas.
@@ -25,7 +29,8 @@ pub struct Restore {
     pub metadata_offset: i64,
     /// Whether the cluster must never write to the store.
     pub is_rehearsal: bool,
-    /// From the cut until the last broker began to serve its records, and endless before the first.
+    /// The time during which the records could not be read: from the cut until the last broker
+    /// began to serve them. It is unbounded until the first broker has done so.
     pub outage_ms: Range<i64>,
 }
 
@@ -47,8 +52,9 @@ impl Restore {
         })
     }
 
-    /// The time until which nothing with this retention expires. Consumers could not read during the
-    /// outage, so they get that time back. The limit keeps a log below twice its usual size.
+    /// The time until which no record expires in a log with this retention. Consumers could not
+    /// read during the outage, so retention is extended by its length. The extension is at most
+    /// `retention_ms`, which keeps a log below twice its usual size.
     pub fn retention_resumes_ms(&self, retention_ms: i64) -> i64 {
         let Range { start, end } = self.outage_ms;
         end.saturating_add(end.saturating_sub(start).min(retention_ms))
@@ -60,9 +66,9 @@ impl Restore {
     }
 }
 
-/// The options of a single topic while it is restored: it takes no batch of a producer, and deletes
-/// nothing. The last digits of its endless retention identify the `source`, so that a later command
-/// continues only what it has begun itself.
+/// The options of a single topic while it is restored: it accepts no batch from a producer, and
+/// deletes nothing. Its `retention.ms` is practically unlimited and also encodes `source`, so that
+/// a later command continues only a restore from the same source.
 pub fn options_while_restored(source: u32) -> [(&'static str, String); 4] {
     [
         ("max.message.bytes", "0".to_owned()),

@@ -32,7 +32,8 @@ pub const SUPPORTED_FEATURES: [(&str, SupportedLevels); 7] = [
     (SHARE_VERSION, up_to(2)),
 ];
 
-/// What metadata needs and this release lacks. The message names the way out.
+/// Something that the metadata requires and this release does not support. The error message says
+/// what an operator can do about it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Unsupported {
     /// Features with their finalized levels.
@@ -62,6 +63,7 @@ pub fn check_levels<'a>(
 #[derive(Debug, Default)]
 pub struct LevelScan {
     levels: BTreeMap<String, i16>,
+    /// The levels at the start of the open metadata transaction, which an abort restores.
     before_transaction: Option<BTreeMap<String, i16>>,
     unknown: Option<RecordType>,
 }

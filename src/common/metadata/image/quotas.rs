@@ -26,7 +26,7 @@ impl Quotas {
         (!self.by_entity.is_empty()).then_some(&self.of_clients)
     }
 
-    /// The quotas of IP addresses, which are at the same place in memory until they change.
+    /// The quotas of IP addresses. The `Arc` points to the same allocation until they change.
     pub fn of_addresses(&self) -> Arc<AddressLimits> {
         self.of_addresses.clone()
     }
@@ -63,6 +63,7 @@ impl Quotas {
         }
     }
 
+    /// Applies a quota to `of_addresses` or `of_clients`; a `value` of `None` removes it.
     fn index(&mut self, entity: &QuotaEntity, key: &str, value: Option<f64>) {
         if let Some(name) = entity.get(IP) {
             return Arc::make_mut(&mut self.of_addresses).set(name.as_deref(), key, value);

@@ -13,6 +13,7 @@ use barnabas_base::{DirectoryId, LeaderEpoch, NodeId, PartitionEpoch, SharedMap,
 
 use super::error::ReplayError;
 
+/// The number of unclean elections that a partition keeps in its metadata.
 const UNCLEAN_ELECTIONS_MAX: usize = 8;
 
 /// All topics, by id and by name.
@@ -20,7 +21,9 @@ const UNCLEAN_ELECTIONS_MAX: usize = 8;
 pub struct Topics {
     by_id: SharedMap<TopicId, Arc<Topic>>,
     by_name: SharedMap<Arc<str>, TopicId>,
-    /// The names that may collide. Old releases of Kafka have let some of them do so.
+    /// The topic names that contain '.' or '_', by their name in metrics, where both characters
+    /// become '_'. An entry can have several names, because old releases of Kafka allowed such
+    /// collisions.
     by_metric_name: SharedMap<String, BTreeSet<Arc<str>>>,
 }
 
@@ -59,7 +62,8 @@ pub struct Partition {
     pub recovery: LeaderRecovery,
     pub leader_epoch: LeaderEpoch,
     pub partition_epoch: PartitionEpoch,
-    /// The last few, oldest first. Replicas, groups and producers may meet their losses much later.
+    /// The latest unclean elections, oldest first. They are kept because a replica, group or
+    /// producer may be affected by the lost records much later.
     pub unclean_elections: Box<[UncleanElection]>,
 }
 
@@ -335,15 +339,18 @@ impl Partition {
         self.directories.get(index).copied()
     }
 
-    /// The first unclean election after a group has stored a position.
+    /// The first unclean election that took place after a group stored its position in this
+    /// partition.
     pub fn election_after(&self, position: PositionAge) -> Option<UncleanElection> {
         let elections = &self.unclean_elections;
         let index = elections.iter().position(|it| it.follows(position))?;
         let mut election = elections[index];
         let may_be_forgotten = index == 0 && elections.len() == UNCLEAN_ELECTIONS_MAX;
         if may_be_forgotten && position.current_leader_epoch >= LeaderEpoch(0) {
-            // An earlier election may have left the list, at the earliest directly after the epoch of
-            // the position. If nothing was lost, that epoch does not end before the position.
+            // The list is full, so an earlier election may have been dropped from it. Assume the
+            // earliest possible one, in the epoch directly after that of the position. This is
+            // harmless if no records were lost, because the position's epoch then does not end
+            // before the position.
             let epoch = position.current_leader_epoch.max(position.leader_epoch);
             election.leader_epoch = LeaderEpoch(epoch.0 + 1);
         }
@@ -363,11 +370,13 @@ impl Partition {
     }
 }
 
-/// What shows when a group has stored its position in a partition.
+/// The values that show when a group stored its position in a partition, to decide whether that was
+/// before an unclean election.
 #[derive(Clone, Copy, Debug)]
 pub struct PositionAge {
-    /// The epoch that the client or the leader has named, if any. A lower epoch than that of an election
-    /// proves nothing, because some clients send none, and others the same one for ever.
+    /// The leader epoch that the client or the leader sent with the position, if any. An epoch
+    /// below that of an election does not prove that the position is older, because some clients
+    /// send no epoch, and others always send the same one.
     pub leader_epoch: LeaderEpoch,
     /// The partition's epoch in the metadata of the coordinator. It is -1 in the records of Apache Kafka
     /// and of releases before 0.7.0.
@@ -387,7 +396,8 @@ impl UncleanElection {
         is_stored_earlier && position.leader_epoch < self.leader_epoch
     }
 
-    /// The end of this epoch in the leader's log is the end of the records that have survived.
+    /// The epoch before the election. Its end offset in the leader's log is the end of the records
+    /// that survived the election.
     pub fn previous_epoch(&self) -> LeaderEpoch {
         LeaderEpoch(self.leader_epoch.0.saturating_sub(1))
     }
