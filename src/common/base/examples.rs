@@ -1,10 +1,11 @@
-//! Lists of names of any length in the log: their first few, or all in several lines.
+//! Formats arbitrarily long lists of names for the log: either the first few names as examples, or
+//! all of them in several lines.
 
 use std::fmt::{self, Display};
 
 /// The number of names that are kept.
 const NAMES_MAX: usize = 5;
-/// The longest topic name with a partition fits.
+/// Longer names are cut. The longest topic name with a partition index still fits.
 const NAME_BYTES_MAX: usize = 260;
 /// The log cuts a field after 2,048 bytes.
 const LIST_BYTES_MAX: usize = 2000;

@@ -168,7 +168,8 @@ impl fmt::Display for TopicPartition {
 }
 
 impl LeaderEpoch {
-    /// How far a rebuild of the quorum raises all epochs: more than an unknown copy can be ahead.
+    /// The amount by which a rebuild of the controller quorum raises all leader epochs. It is
+    /// larger than the lead that an unknown, newer copy of the metadata can have.
     pub const REBUILD_GAP: i32 = 100_000;
 
     /// Whether a rebuild of the quorum lies between an earlier epoch and this one.

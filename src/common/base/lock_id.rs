@@ -11,7 +11,8 @@ use super::Uuid;
 pub struct LockId(pub i64);
 
 impl LockId {
-    /// The incarnation id of a process that holds this lock.
+    /// Creates the incarnation id of a process that holds this lock, by replacing the second half
+    /// of a random id.
     pub fn mark(self, mut random: Uuid) -> Uuid {
         random.0[8..].copy_from_slice(&self.0.to_be_bytes());
         random

@@ -2,7 +2,7 @@
 
 use crate::varint;
 
-/// Stores each number as its difference to the one above it.
+/// Stores each number as a varint of its difference to the same column of the previous row.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct PackedRows<const N: usize>(Box<[u8]>);
 

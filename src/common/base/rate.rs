@@ -47,8 +47,8 @@ pub struct Limit {
 }
 
 impl Limit {
-    /// A limit for callers that wait at most one sample. Such delays need not repay a debt, so it
-    /// ends after one sample, as in Kafka.
+    /// A limit for callers that delay a sender by at most one sample. Such delays may never repay a
+    /// debt, so the debt is limited to what one sample allows.
     pub fn with_short_delays(per_second: f64, window: Window) -> Self {
         Self {
             per_second,
@@ -137,10 +137,13 @@ impl Rate {
         self.debt + self.samples.iter().map(|(_, sum)| sum).sum::<f64>()
     }
 
+    /// How far the amounts that still count exceed what the limit allows in the window. It is
+    /// negative below the limit.
     fn excess(&self) -> f64 {
         self.total() - self.limit.amount_in(self.limit.window.span)
     }
 
+    /// Moves the window to `now` and switches to `limit`, which may have changed.
     fn update(&mut self, now: Instant, limit: Limit) {
         self.move_window(now);
         // Traffic that a higher limit has allowed must not cause a long delay once the limit is
@@ -153,6 +156,8 @@ impl Rate {
         self.limit = limit;
     }
 
+    /// Removes the samples that have left the window. A sample becomes debt if the limit was
+    /// exceeded while it was in the window.
     fn move_window(&mut self, now: Instant) {
         let span = self.limit.window.span;
         while let Some(&(began, sum)) = self.samples.front()
@@ -167,7 +172,8 @@ impl Rate {
         self.repay(now);
     }
 
-    /// Threads read the clock before they lock a rate, so `until` may precede an earlier call.
+    /// Reduces the debt at the rate of the limit, up to the time `until`. Threads read the clock
+    /// before they lock a rate, so `until` may be earlier than in a previous call.
     fn repay(&mut self, until: Instant) {
         let since = self.debt_time.unwrap_or(until);
         self.debt = (self.debt - self.limit.amount_in(until.duration_since(since))).max(0.0);

@@ -56,7 +56,7 @@ impl TopicRegex {
     }
 }
 
-/// A set of ASCII characters.
+/// A set of ASCII characters, with one bit for each character code.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct AsciiSet(u128);
 
@@ -64,6 +64,8 @@ impl AsciiSet {
     const NONE: Self = Self(0);
     const ALL: Self = Self(u128::MAX);
 
+    /// Builds a set from pairs of characters, each the first and last of a range: `"09AZ"` is the
+    /// digits and the capital letters.
     fn from_ranges(text: &str) -> Self {
         let mut set = Self::NONE;
         let mut chars = text.chars();
@@ -108,12 +110,14 @@ impl AsciiSet {
         Self(!self.0)
     }
 
+    /// Adds the other case of each letter. The codes of the two cases differ by 32.
     fn ignoring_case(self) -> Self {
         let upper = Self::from_ranges("AZ").0;
         let lower = Self::from_ranges("az").0;
         Self(self.0 | (self.0 & upper) << 32 | (self.0 & lower) >> 32)
     }
 
+    /// Appends the set as a character class of hexadecimal ranges.
     fn write(self, out: &mut String) {
         if self == Self::NONE {
             // This class matches no topic name.
@@ -201,6 +205,7 @@ const OTHER_SCRIPTS: &str = "Arabic Armenian Avestan Balinese Bamum Batak Bengal
 /// An open group, or the whole expression at the outermost level.
 #[derive(Clone, Copy)]
 struct Group {
+    /// Whether case was ignored before the group. That setting applies again after it.
     ignored_case_before: bool,
     last: Option<RepeatableItem>,
 }
@@ -208,6 +213,7 @@ struct Group {
 /// The last item of the current sequence, to which a repetition operator applies.
 #[derive(Clone, Copy)]
 struct RepeatableItem {
+    /// The position of the item in the output.
     start: usize,
     is_repeated: bool,
 }
@@ -215,9 +221,11 @@ struct RepeatableItem {
 struct Translator<'a> {
     rest: &'a str,
     out: String,
+    /// The groups around the current one, the outermost first.
     open: Vec<Group>,
     current: Group,
     ignores_case: bool,
+    /// The names of the capture groups so far, which must be distinct.
     names: HashSet<&'a str>,
 }
 
@@ -306,6 +314,7 @@ impl<'a> Translator<'a> {
         });
     }
 
+    /// Skips `bytes` of the pattern and writes the assertion `written` in their place.
     fn write_assertion(&mut self, bytes: usize, written: &str) {
         self.skip(bytes);
         self.start_item();
@@ -404,7 +413,10 @@ impl<'a> Translator<'a> {
         }
     }
 
+    /// Applies a repetition operator to the last item. `after_repeat` means that the previous token
+    /// was such an operator too, which RE2 refuses.
     fn write_repetition(&mut self, operator: &str, after_repeat: bool) -> Result<(), InvalidRegex> {
+        // A non-greedy repetition matches the same whole names as a greedy one.
         self.skip_prefix("?");
         if after_repeat {
             return Err(NESTED_REPEAT);

@@ -15,8 +15,9 @@ use super::FastMap;
 const LEAF_ENTRIES_MAX: usize = 128;
 const BRANCH_BITS: u32 = 5;
 const BRANCHES: usize = 1 << BRANCH_BITS;
-/// The hash that selects branches has no seed, so keys can be made to collide. They then share a leaf
-/// at this depth, which has a seed.
+/// The depth at which leaves are no longer split. The hash that selects branches has no seed, so a
+/// client could choose keys that collide. These keys then share one leaf, whose own hash map is
+/// seeded.
 const DEPTH_MAX: u32 = 4;
 
 /// A hash map that is cheap to clone and then to change.
@@ -169,6 +170,7 @@ impl<K: Clone + Eq + Hash, V: Clone> Node<K, V> {
     }
 }
 
+/// The index of the branch that leads to `key` at this depth of the tree.
 fn branch<Q: Hash + ?Sized>(key: &Q, depth: u32) -> usize {
     let [bits, ..] = (FixedState::default().hash_one(key) >> (depth * BRANCH_BITS)).to_le_bytes();
     usize::from(bits) % BRANCHES

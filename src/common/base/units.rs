@@ -20,6 +20,7 @@ pub fn grouped(value: f64, decimals: usize) -> String {
     }
 }
 
+/// The smallest positive number with this many decimals, such as 0.01 for two.
 fn smallest(decimals: usize) -> f64 {
     (0..decimals).fold(1.0, |value, _| value / 10.0)
 }

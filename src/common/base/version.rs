@@ -5,7 +5,7 @@ use std::sync::OnceLock;
 /// The number of the release.
 pub const RELEASE: &str = env!("CARGO_PKG_VERSION");
 
-/// As a constant of this crate, a new commit would have all crates compiled again.
+/// Set at run time. If it were a constant of this crate, every commit would recompile all crates.
 static COMMIT: OnceLock<&str> = OnceLock::new();
 
 /// Stores the commit of the binary. `main` calls this first.
