@@ -160,6 +160,7 @@ pub fn apply_changes(
     Ok(result)
 }
 
+/// Finds the list option that APPEND or SUBTRACT changes, or returns Kafka's error.
 fn list_key(
     resource: ResourceKind,
     name: &str,
@@ -305,8 +306,10 @@ pub fn check_broker(
     Ok(next)
 }
 
-/// Refuses new values that nothing would read: those of the authorizer, which reads only the file, and
-/// those with a prefix in upper case. Kafka stores them, so a node stays open that seems closed.
+/// Refuses new values that would have no effect: options of the authorizer, which reads only the
+/// file, and options whose listener prefix has upper-case letters. Kafka stores such values, so an
+/// operator may believe that a node is secured when it is not. Values equal to the `stored` ones
+/// are accepted.
 pub fn refuse_unread_options(
     new_values: &OptionValues,
     stored: &OptionValues,
@@ -342,6 +345,7 @@ pub fn without_placeholders(values: &OptionValues) -> OptionValues {
     plain
 }
 
+/// Checks that each option may be changed at run time for `target`, and that its value parses.
 fn check_broker_names(
     target: BrokerTarget,
     new_values: &OptionValues,
@@ -455,7 +459,8 @@ fn check_dynamic_limits(current: &BrokerConfig, next: &BrokerConfig) -> Result<(
         NamedNumber::new("log.local.retention.bytes", next.log_local_retention_bytes),
         NamedNumber::new("log.retention.bytes", next.log_retention_bytes),
     )?;
-    // A start accepts any lag, and such a file must not prevent the changes of other options.
+    // A starting node accepts any copy lag. If the current lags are already invalid, they must not
+    // prevent changes of other options.
     match check_copy_lags(current) {
         Ok(()) => check_copy_lags(next),
         Err(_) => Ok(()),

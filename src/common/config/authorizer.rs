@@ -42,7 +42,9 @@ impl BrokerConfig {
         )))
     }
 
-    /// Refuses a node without an authorizer whose file has one under another name, such as `export`.
+    /// Refuses a node without an authorizer if another option has an authorizer class as its value.
+    /// This happens with a line such as `export authorizer.class.name=...`, which sets the option
+    /// `export`.
     pub fn refuse_lost_authorizer(&self) -> Result<(), ConfigError> {
         let names_class = |value: &str| value.rsplit('=').next().is_some_and(is_built_in);
         let lost = self.given.iter().find(|(_, value)| names_class(value));

@@ -129,6 +129,7 @@ impl BrokerConfig {
         let set = |synonym: &key::Synonym| Some((self.value_text(synonym.name)?, synonym.factor));
         let (text, factor) = key.synonyms.iter().find_map(set)?;
         if key.name == "retention.ms" {
+            // `retention_ms` also turns every negative time into -1.
             return Some(self.retention_ms().to_string());
         }
         Some(convert_unit(&text, factor))
@@ -358,7 +359,8 @@ pub fn find_warnings(given: &OptionValues) -> Warnings {
     let mut warnings = Warnings::default();
     for (name, text) in given {
         match find_option(name) {
-            // Values from the files and images of Kafka are not a decision of the operator.
+            // Do not warn about a default, or a value from Kafka's sample files and images: the
+            // operator has not chosen it.
             Some(key)
                 if key.default_text() == Some(text) || properties::is_image_default(name, text) => {
             }

@@ -160,6 +160,7 @@ impl BrokerConfig {
         )
     }
 
+    /// Checks `controller.listener.names` on a node that is only a broker.
     fn check_remote_controllers(&self) -> Result<(), ConfigError> {
         let endpoints = &self.endpoints;
         require(
@@ -304,7 +305,8 @@ impl BrokerConfig {
         let names = |rest: &str| ["min.", "", "max."].map(|it| format!("group.share.{it}{rest}"));
         for rest in ["delivery.count.limit", "partition.max.record.locks"] {
             let [least, own, most] = names(rest);
-            // Kafka 4.1 has no such maximum, and its files must stay valid.
+            // Check the maximum only if it is set. Kafka 4.1 has no such option, and a
+            // configuration that is valid there must stay valid.
             if self.given.contains_key(&most) {
                 self.require_at_least(&most, &own)?;
             }

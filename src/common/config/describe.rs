@@ -1,6 +1,10 @@
 //! The contents of DescribeConfigs responses: every option of a resource with its value, the source
 //! of the value and its synonyms, by the rules of Kafka's `ConfigHelper`. CreateTopics responses
 //! follow the slightly different rules of `KafkaConfigSchema`.
+//!
+//! An option of a broker comes from one of three *layers*: its file, the dynamic options for all
+//! brokers, and the dynamic options for this broker. `release` is the release of Kafka whose
+//! behaviour applies at the cluster's metadata.version.
 
 use super::broker::{self, strip_listener_prefix};
 use super::broker_keys::{BROKER_KEYS, BrokerConfig};
@@ -118,8 +122,9 @@ impl ConfigLayers {
         Ok((config, unreadable))
     }
 
-    /// Keeps each stored option that fits the file and those kept so far, and names the others. The
-    /// file may have changed, or another broker may have checked a default for all.
+    /// Keeps each dynamic option that is consistent with the file and the options kept so far, and
+    /// returns the names of the others. Contradictions arise if the file has changed, or if a
+    /// default for all brokers was validated by another broker with a different file.
     fn without_contradictions(&self) -> (Self, Vec<String>) {
         let is_list = |name: &str| LISTS.contains(&name);
         let only =
@@ -127,7 +132,8 @@ impl ConfigLayers {
         let none = RawOptions::default;
         let mut lists = self.node.clone();
         lists.0.retain(|name, _| is_list(name));
-        // Each candidate has options of the cluster and of the node. The lists fit only together.
+        // A candidate is a pair of options for the cluster and for the node. `listeners` and the
+        // protocol map form one candidate, because they are only valid together.
         let own = self.node.iter().filter(|(name, _)| !is_list(name));
         let mut candidates: Vec<_> = own
             .map(|it| (none(), only(it)))
@@ -189,6 +195,7 @@ impl ConfigLayers {
     }
 }
 
+/// Returns a layer without the options whose values do not parse, and the names of those options.
 fn remove_unreadable(layer: &OptionValues) -> (OptionValues, Vec<String>) {
     let mut unreadable = Vec::new();
     let mut kept = layer.clone();
@@ -453,6 +460,7 @@ pub fn describe_created_topic(
     entries
 }
 
+/// The value and source of a topic option in a CreateTopics response.
 fn created_value(
     key: &ConfigKey,
     own: &OptionValues,

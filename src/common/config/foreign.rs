@@ -125,6 +125,8 @@ impl BrokerConfig {
         self.roles.broker && !protocols.any(SecurityProtocol::uses_sasl)
     }
 
+    /// An option that is set to more than one replica, which shows that the cluster has several
+    /// brokers.
     pub(super) fn option_for_several_brokers(&self) -> Option<&'static str> {
         let counts = [
             "default.replication.factor",

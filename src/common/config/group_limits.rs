@@ -36,6 +36,7 @@ impl LimitedOption {
         own.get(self.name)?.trim().parse().ok()
     }
 
+    /// Returns Kafka's error message if `value` is outside `limits`.
     fn refusal(&self, value: i32, limits: Limits, release: Release) -> Option<String> {
         let name = self.name;
         let capped = limits.cap(value);
@@ -49,6 +50,8 @@ impl LimitedOption {
         };
         let limit = match limits {
             _ if release < Release::V4_4 && WITH_OLDER_TEXT.contains(&name) => {
+                // Derive the name of the broker's limit: `consumer.session.timeout.ms` becomes
+                // `group.consumer.min.session.timeout.ms`.
                 let option = name.replacen('.', &format!(".{side}."), 1);
                 format!("group.{}", option.replace(".num.", "."))
             }
@@ -286,7 +289,8 @@ const ALL: &[LimitedOption] = &[
     STREAMS_INITIAL_REBALANCE_DELAY,
 ];
 
-/// The options whose refusal names the option with the limit before Kafka 4.4, and not its value.
+/// The options for which Kafka before 4.4 names the broker option with the limit in its error
+/// message, instead of the limit's value.
 const WITH_OLDER_TEXT: &[&str] = &[
     CONSUMER_HEARTBEAT_INTERVAL.name,
     CONSUMER_SESSION_TIMEOUT.name,

@@ -1,8 +1,9 @@
 //! The invalid values with which a node starts all the same.
 //!
-//! An invalid value ends a start, as in Kafka. But release 0.5.0 ignored the options that came after
-//! it, whatever their values, and a file that has started one release must start the next. Such a value
-//! is therefore taken out, unless the default would delete records that the operator wants to keep.
+//! An invalid value normally stops a starting node, as in Kafka. But release 0.5.0 ignored the
+//! options that were introduced later, whatever their values, and a file that starts one release
+//! must also start the next. An invalid value of such an option is therefore dropped, unless its
+//! default would delete records that the operator wants to keep.
 
 use super::broker::find_option;
 use super::error::ConfigError;
@@ -12,7 +13,8 @@ use super::remote_store::URL_OPTION;
 
 const ANONYMOUS_ADDRESS: &str = "schema.registry.anonymous.address";
 
-/// The options that 0.5.0 ignored, and that accept only some texts. Each new one belongs here.
+/// The options that release 0.5.0 ignored and whose values can be invalid. Every new option of that
+/// kind must be added here.
 const LATER_OPTIONS: &[&str] = &[
     "backup.enable",
     "backup.interval.ms",

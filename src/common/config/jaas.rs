@@ -198,9 +198,12 @@ impl<'a> Parser<'a> {
 fn unescape(chars: &mut Peekable<impl Iterator<Item = (usize, char)>>) -> Option<char> {
     let (_, first) = chars.next()?;
     let Some(mut code) = first.to_digit(8) else {
+        // The escapes `\a`, `\b`, `\t`, `\n`, `\v`, `\f` and `\r` have the consecutive codes 7 to
+        // 13.
         let control = "abtnvfr".chars().zip('\u{7}'..).find(|it| it.0 == first);
         return Some(control.map_or(first, |it| it.1));
     };
+    // An octal escape is at most `\377`, so it has three digits only if the first is at most 3.
     for _ in 0..if first <= '3' { 2 } else { 1 } {
         if let Some((_, digit)) = chars.next_if(|(_, c)| c.is_digit(8)) {
             code = code * 8 + digit.to_digit(8)?;

@@ -272,6 +272,8 @@ pub(crate) fn next_field<T: OptionType>(values: &mut ParsedValues, name: &str) -
     value.map_or_else(T::null, T::from_value)
 }
 
+/// Multiplies a number by `factor`, for example from hours to milliseconds. Other text is
+/// unchanged.
 pub(super) fn convert_unit(text: &str, factor: i64) -> String {
     match text.trim().parse::<i64>() {
         Ok(number) if factor != 1 => number.saturating_mul(factor).to_string(),

@@ -12,6 +12,9 @@
 //! - A listener that cannot open stays closed. Each change of the broker's options tries it again.
 //! - A listener that requires certificates, with a store that cannot be read, refuses all clients.
 //! - A stored `ssl.client.auth=none` overrides the file, as in Kafka.
+//!
+//! In the functions below, `file` is the configuration with which the node started, and `current`
+//! also includes the *stored* options, which were set at run time.
 
 use super::broker::{find_option, strip_listener_prefix};
 use super::broker_keys::BrokerConfig;
@@ -74,6 +77,8 @@ pub fn needs_file_of_broker(name: &str) -> bool {
     LISTS.contains(&name) || is_read_at_opening(name)
 }
 
+/// Whether an option of a listener cannot change while the listener is open. Only the options in
+/// `FOR_ALL_LISTENERS` and the dynamic TLS options can.
 fn is_fixed_while_open(name: &str) -> bool {
     find_option(name).is_some_and(|key| {
         !(FOR_ALL_LISTENERS.contains(&key.name)
@@ -81,6 +86,7 @@ fn is_fixed_while_open(name: &str) -> bool {
     })
 }
 
+/// Whether a listener reads this option only when it opens.
 fn is_read_at_opening(name: &str) -> bool {
     find_option(name).is_some_and(|key| {
         let of_logins = [
@@ -107,7 +113,8 @@ pub fn is_registered(file: &BrokerConfig, listener: &str) -> bool {
     registered(file).any(|it| it == listener)
 }
 
-/// The options that define a listener.
+/// The configuration that defines a listener: the file for a registered one, and otherwise the
+/// current options.
 pub fn source<'a>(
     file: &'a BrokerConfig,
     current: &'a BrokerConfig,
@@ -146,8 +153,8 @@ pub fn wanted<'a>(
         .collect()
 }
 
-/// Refuses a stored map that takes the login or the encryption from a listener of the file. The file
-/// itself defines the registered ones.
+/// Refuses a stored `listener.security.protocol.map` that removes SASL or TLS from a listener of
+/// the file. Registered listeners need no check, because the file always defines them.
 pub(super) fn check_protection(
     file: &BrokerConfig,
     stored: &BrokerConfig,
@@ -225,8 +232,9 @@ pub fn check(
     next.check_authorizer_class()
 }
 
-/// Refuses a source of keys that the operator has not named. A client could otherwise make the node
-/// call any address, and send any file there.
+/// Refuses a JWKS endpoint or token file for OAUTHBEARER that the operator has not allowed in the
+/// node's file or system properties. Otherwise a client that alters configs could make the node
+/// connect to any address and send the contents of any file there.
 pub fn check_key_source(
     file: &BrokerConfig,
     config: &BrokerConfig,

@@ -85,6 +85,8 @@ fn check_ports(text: &str, endpoints: &[Endpoint]) -> Result<(), ConfigError> {
              IPv6, listeners: {text}, port: {port}"
         );
         let differ = matches!(addresses.as_slice(), [Ok(a), Ok(b)] if a.is_ipv4() != b.is_ipv4());
+        // Of the listeners on this port, `addresses` have an IP address, and `names` have a host
+        // name or no host.
         match (addresses.len(), names.len()) {
             (_, 2..) => {
                 return Err(ConfigError::requirement_failed(format!(

@@ -1,4 +1,6 @@
-//! The listener whose TLS and logins an HTTP port uses: that of the schema registry or of the console.
+//! Chooses the Kafka listener whose TLS and authentication settings an HTTP port uses. The schema
+//! registry and the console have no such settings of their own. A *login* is authentication by SASL
+//! or by a client certificate.
 
 use super::broker_keys::BrokerConfig;
 use super::error::ConfigError;
@@ -23,8 +25,9 @@ impl BrokerConfig {
         )
     }
 
-    /// The port without logins admits nobody whom a listener of the broker would not admit. It
-    /// therefore cannot be forgotten when the last open listener is closed.
+    /// The listener for `schema.registry.anonymous.address`. That address requires a Kafka listener
+    /// without authentication, so it cannot stay open by mistake after the last such listener is
+    /// removed.
     pub fn anonymous_registry_listener(&self) -> Result<LoginListener, ConfigError> {
         let given = self.schema_registry_anonymous_listener_name.trim();
         let mut open = self.login_listeners();
@@ -53,7 +56,8 @@ impl BrokerConfig {
         )
     }
 
-    /// The listeners for controllers count only on a node that has no others.
+    /// The listeners to choose from. Controller listeners are used only on a node that is not a
+    /// broker.
     fn login_listeners(&self) -> Vec<LoginListener> {
         let listeners = if self.roles.broker {
             &self.endpoints.listeners
@@ -74,7 +78,9 @@ impl BrokerConfig {
         listeners.collect()
     }
 
-    /// A port is never more open than a listener with logins, if the node has one.
+    /// Returns the listener named `given`, the value of `option`, or the most secure one if it is
+    /// empty. A listener without authentication is refused if the node has one with authentication.
+    /// `port` names the HTTP port in that error.
     fn login_listener(
         &self,
         port: &str,
@@ -89,6 +95,7 @@ impl BrokerConfig {
                 it.protocol.uses_tls(),
             )
         };
+        // `max_by_key` returns the last of equal items, so reverse to prefer the first listener.
         let best = listeners.iter().rev().max_by_key(rank);
         let given = given.trim();
         let chosen = match given {

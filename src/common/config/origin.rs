@@ -141,6 +141,8 @@ pub fn choose_directories(
         let mut chosen = Vec::new();
         for (written, java) in written.iter().zip(&java) {
             let meant = unquoted_path(written);
+            // Prefer the name without quotes and comment, unless another reading names a directory
+            // in a better state.
             let mut best = meant;
             for other in [written, java] {
                 if directory_state(other) > directory_state(best) {

@@ -264,8 +264,8 @@ pub fn option_of_variable(name: &str) -> Option<String> {
     )
 }
 
-/// Whether a variable replaces another one for the same option. Bitnami's image reads only its own
-/// variables, so these are the ones that an operator has tested.
+/// Whether this variable wins over another one for the same option. The `KAFKA_CFG_*` variables do,
+/// because Bitnami's image reads only these, so they are the ones that an operator has tested.
 pub fn takes_precedence(variable: &str) -> bool {
     variable.starts_with(BITNAMI_PREFIX)
 }

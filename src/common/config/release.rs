@@ -1,7 +1,8 @@
 //! The release of Kafka whose behaviour a cluster has, and the options that differ between releases.
 //!
-//! A bug fix, and a rule that only accepts more, holds in every cluster. Only a deliberate change of
-//! what a working client sees follows `metadata.version`, so that a new binary alone breaks nothing.
+//! Bug fixes, and rules that only accept more input, apply in every cluster. A deliberate change
+//! that a working client could notice depends on `metadata.version`, so that installing a new
+//! binary alone breaks nothing.
 //!
 //! Every option has its effect at every level. These are the changes that clients see:
 //!

@@ -137,6 +137,7 @@ pub struct SaslOptions<'a> {
     prefixes: Vec<String>,
     /// The sections of the JAAS file that apply, by precedence.
     sections: Vec<String>,
+    /// The login modules of the JAAS entry that applies.
     modules: Vec<LoginModule>,
 }
 
@@ -275,7 +276,8 @@ impl<'a> SaslOptions<'a> {
         })
     }
 
-    /// A class that cannot be loaded must not seem to check or supply credentials.
+    /// Refuses an option that names a Java class whose behaviour is not built in. Ignoring it would
+    /// let the operator believe that the class checks or supplies credentials.
     fn check_classes(&self) -> Result<(), ConfigError> {
         for (option, built_in) in BUILT_IN_CLASSES {
             let Some((name, class)) = self.find(option) else {
@@ -290,8 +292,9 @@ impl<'a> SaslOptions<'a> {
         Ok(())
     }
 
-    /// On a broker, Kafka ignores `sasl.jaas.config` unless it has the prefix of the mechanism, and
-    /// does not start if no file has an entry either. Here the option then applies.
+    /// Reads the login modules from the first of: `sasl.jaas.config` with the mechanism's prefix, a
+    /// section of the JAAS file, and `sasl.jaas.config` with a shorter prefix or none. A Kafka
+    /// broker ignores the last of these and does not start; here it applies.
     fn read_modules(&self) -> Result<Vec<LoginModule>, ConfigError> {
         let option = self.find(JAAS_OPTION);
         let is_nearest = option.is_some_and(|it| *it.0 == self.nearest_name(JAAS_OPTION));
@@ -322,6 +325,7 @@ impl<'a> SaslOptions<'a> {
         }
     }
 
+    /// Replaces `${name}` in the options of modules from a JAAS file by system properties.
     fn expand_properties(
         &self,
         mut modules: Vec<LoginModule>,

@@ -1,4 +1,7 @@
 //! Finds the option that an unknown name was probably meant to be.
+//!
+//! Unknown options are ignored, as in Kafka. This file also finds the cases in which that is
+//! dangerous: the correctly spelled option would have admitted fewer clients or kept more data.
 
 use super::broker::{self, is_known_outside_table, strip_listener_prefix};
 use super::broker_keys::{BROKER_KEYS, BrokerConfig};
@@ -22,7 +25,8 @@ pub struct Misspelling {
     pub(crate) meant: &'static str,
 }
 
-/// The retention that the option of a topic asks for in the file of a broker.
+/// A retention that the operator has requested by writing a topic option, such as `retention.ms`,
+/// into the file of a broker, where that name is unknown.
 pub struct AskedRetention {
     pub cause: Misspelling,
     /// The options of the broker, with their values.
@@ -33,7 +37,9 @@ pub struct AskedRetention {
 enum Effect {
     /// The node would admit no fewer clients, and keep no more data.
     Harmless,
+    /// The node would admit fewer clients, or keep more data.
     Protects,
+    /// The effect is not known for this option or value.
     Unknown,
 }
 
@@ -65,6 +71,8 @@ impl BrokerConfig {
         })
     }
 
+    /// Finds an unknown name that `find_meant` maps to one of `options`, and whose value would have
+    /// mattered under the right name.
     fn find_ignored(
         &self,
         options: &[&str],
@@ -84,7 +92,8 @@ impl BrokerConfig {
             let place = |name: &str| self.order.iter().rposition(|it| it == name);
             let matters = match self.effect_of(meant, value.trim()) {
                 Effect::Harmless => false,
-                // Defaults come first, then the file, variables and flags.
+                // A protecting value also matters if it would have overridden the correctly spelled
+                // option. Later settings win, in the order defaults, file, variables, flags.
                 Effect::Protects => !is_set || place(written) > place(&right),
                 Effect::Unknown => !is_set,
             };
@@ -95,7 +104,7 @@ impl BrokerConfig {
         })
     }
 
-    /// Compares the node with what it would be with this value.
+    /// Determines whether setting `option` to `value` would make this node safer than it is.
     fn effect_of(&self, option: &str, value: &str) -> Effect {
         let counts = [".replication.factor", ".min.isr", ".insync.replicas"];
         let number = value.parse::<i64>().ok();
@@ -126,7 +135,8 @@ impl BrokerConfig {
         }
     }
 
-    /// Whether each listener of this node already has the TLS and the logins that a map asks for.
+    /// Whether each listener of this node already has the security protocol that `map`, a value of
+    /// `listener.security.protocol.map`, asks for. An entry for PLAINTEXT is always satisfied.
     fn has_protection_of(&self, map: &str) -> bool {
         let is_met = |entry: &str| {
             let (name, wanted) = entry.split_once(':')?;
@@ -164,6 +174,8 @@ impl BrokerConfig {
         all.any(|it| it.eq_ignore_ascii_case(name))
     }
 
+    /// Whether this value of a retention time or of `log.cleanup.policy` would keep records longer
+    /// than the current options do.
     fn would_keep_records_longer(&self, option: &str, value: &str) -> bool {
         let wanted_ms = RETENTION_TIMES.iter().find_map(|&(name, unit)| {
             let wanted = value.parse::<i64>().ok().filter(|_| name == option);

@@ -148,6 +148,8 @@ pub(crate) fn trim_like_java(text: &str) -> &str {
     text.trim_matches(|c| c <= ' ')
 }
 
+/// Parses a decimal number like Java: a suffix such as `d` or `f` is allowed, and `NaN` and
+/// `Infinity` must be spelled exactly.
 fn parse_double(text: &str) -> Option<f64> {
     let unsigned = text.trim_start_matches(['+', '-']);
     let spelled = unsigned == "NaN" || unsigned == "Infinity";
@@ -207,6 +209,8 @@ impl<T: OptionType> OptionType for Option<T> {
     }
 }
 
+/// Implements `OptionType` from rows of a Rust type, its `ConfigType` and its `ConfigValue`
+/// variant.
 macro_rules! option_types {
     ($($type:ty = $kind:ident, $variant:ident;)+) => { $(
         impl OptionType for $type {

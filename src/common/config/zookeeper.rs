@@ -38,14 +38,16 @@ fn listener_of_own_voter(given: &OptionValues) -> Option<String> {
 }
 
 impl BrokerConfig {
-    /// What shows that a broker with ZooKeeper is one of several. A missing replication factor does
-    /// not: the usual files for a single broker in the images of Bitnami and wurstmeister have none.
+    /// Returns a reason to believe that a broker configured for ZooKeeper is one of several. A
+    /// missing replication factor is no such reason: the usual files for a single broker in the
+    /// images of Bitnami and wurstmeister have none.
     pub fn sign_of_zookeeper_cluster(&self) -> Option<String> {
         self.given.get(CONNECT)?;
         if let Some(option) = self.option_for_several_brokers() {
             return Some(format!("{option} needs several brokers"));
         }
-        // Brokers are counted from 0, 1, 101 or 1001.
+        // Operators number brokers from 0, 1, 101 or 1001, so an id that ends in 2 or 3 suggests
+        // that there are others.
         let id = self.node_id;
         matches!(id % 100, 2 | 3).then(|| format!("the id {id} suggests several brokers"))
     }
