@@ -21,8 +21,8 @@ use barnabas_security::session::{ListenerKind, Session};
 /// The field for authorized operations if the client did not request them.
 const OPERATIONS_OMITTED: i32 = i32::MIN;
 
-/// The error until the ACLs are loaded (AuthorizerNotReadyException). Kafka's brokers try again after
-/// this one, while an authorization error ends them.
+/// The error code of denials until the ACLs are loaded (AuthorizerNotReadyException). A Kafka
+/// broker retries after this code, whereas an authorization error makes it exit.
 const NOT_LOADED: ErrorCode = ErrorCode::UnknownServerError;
 const NOT_LOADED_MESSAGE: &str =
     "This controller has not loaded the ACLs yet, and serves only the principals in super.users.";
@@ -106,6 +106,7 @@ impl NodeContext {
             && operation == Operation::ClusterAction
             && self.session.kind == ListenerKind::Controller
         {
+            // Marks the connection as that of a node, so that unsent responses never close it.
             self.session.end.is_protected.get_or_init(|| ());
         }
         authorized.map_err(|code| {
@@ -186,7 +187,7 @@ impl NodeContext {
     }
 
     /// The ACLs, unless they may lack some that were committed before this process started. A broker
-    /// opens its listeners only after it has read its own registration.
+    /// opens its listeners only after it has read its own registration, so its ACLs are complete.
     fn loaded_acls(&self) -> Option<&AclIndex> {
         let is_loaded = self.session.kind == ListenerKind::Broker
             || self.node.quorum.is_caught_up(&self.metadata);

@@ -1,5 +1,6 @@
-//! Starts a large request once the memory that it will need is free, whatever its API. A read whose
-//! response turns out too large for the moment waits for that memory, and starts again.
+//! Delays a large request of any API until the memory that it will need is reserved. If a read-only
+//! request produces a large response while memory is short, that response is dropped, and the
+//! request is executed again once its memory is reserved.
 
 use super::context::NodeContext;
 use super::serve::ReplyFuture;
@@ -13,12 +14,14 @@ pub const UNRESERVED_BYTES: usize = 64 << 10;
 
 /// The memory that a large request needs.
 pub struct Demand {
+    /// The party to which the memory account charges the reservation.
     pub holder: Holder,
     pub bytes: usize,
 }
 
-/// Keeps the memory until the handler returns. From then on, the connection counts the response, or what
-/// the request keeps while it waits.
+/// Calls `start`, which runs the handler, once the memory of `demand` is reserved. The reservation
+/// lasts until the handler returns. From then on, the connection accounts for the response, or for
+/// what the request keeps while it waits.
 #[inline]
 pub fn admit(
     demand: Option<Demand>,
@@ -46,7 +49,9 @@ async fn admit_large(
     start(context).await
 }
 
-/// Like [`admit`], for a request that only reads. Many of them can begin before the first shows its size.
+/// Like `admit`, for a read-only request, which can safely be executed twice. Many such requests
+/// can start before the size of any response is known. So a large response for which there is no
+/// room is dropped, and the request runs again with a reservation for that size.
 pub async fn admit_repeatable(
     demand: Option<Demand>,
     context: NodeContext,

@@ -29,8 +29,8 @@ const LOGGER: &str = "barnabas::api::auto_creation";
 const TIMEOUT_MS: u16 = 3000;
 const TIMEOUT: Duration = Duration::from_millis(TIMEOUT_MS as u64);
 
-/// Creates missing topics and waits until this broker knows them. Errors are only logged, since the
-/// client retries.
+/// Asks the controller to create topics, and waits until the internal ones among them are in this
+/// broker's metadata. Errors are only logged, since the client retries.
 pub async fn create_topics(ctx: &RequestContext, names: &[&str]) {
     // Waiting for an election would delay the later requests of the connection.
     if names.is_empty() || !ctx.broker.controller.has_controller() {
@@ -74,6 +74,7 @@ async fn create_and_wait(ctx: &RequestContext, names: &[&str]) -> Option<()> {
     for created in created.filter(|it| ctx.image().is_own_topic(&it.name)) {
         warn_of_one_replica(&options.config, is_single, &created.name);
     }
+    // Only internal topics that exist now remain in the list, and are waited for below.
     results.retain(|result| match ErrorCode::check(result.error_code) {
         Ok(()) | Err(ErrorCode::TopicAlreadyExists) => ctx.image().is_own_topic(&result.name),
         Err(code) => {
@@ -92,7 +93,7 @@ async fn create_and_wait(ctx: &RequestContext, names: &[&str]) -> Option<()> {
     known.await.ok().map(drop)
 }
 
-/// Creates a topic that belongs to the nodes as the first request of a client would, unless it exists.
+/// Creates an internal topic unless it exists, with the settings of an automatic creation.
 pub async fn create_internal_topic(
     node: &NodeServices,
     controller: &ControllerChannel,
@@ -149,15 +150,16 @@ fn warn_of_one_replica(config: &BrokerConfig, is_single: bool, topic: &str) {
     }
 }
 
-/// Whether this node is alone, and nothing suggests that other brokers are about to join. Without a
-/// controller listener none can.
+/// Whether this node is the whole cluster, and nothing suggests that other brokers are about to
+/// join. Without a controller listener, no other broker can join.
 fn is_single_broker(node: &NodeServices, image: &MetadataImage, config: &BrokerConfig) -> bool {
     let expects_others = config.default_replication_factor > 1 || image.brokers.sorted().len() > 1;
     node.membership == Membership::Alone
         && (config.endpoints.controllers.is_empty() || !expects_others)
 }
 
-/// The option with the replication factor of an internal topic, if its default is reduced to 1.
+/// Returns the name of the option for the replication factor of an internal topic, if the topic
+/// gets one replica instead: on a single broker on which that option is not set.
 fn reduced_option(config: &BrokerConfig, is_single: bool, topic: &str) -> Option<&'static str> {
     let option = match topic {
         names::GROUP_METADATA_TOPIC | names::SCHEMAS_TOPIC => "offsets.topic.replication.factor",
@@ -177,7 +179,8 @@ fn topic_option(name: &'static str, value: String) -> CreatableTopicConfig {
         .with_value(Some(value.into()))
 }
 
-/// The topic of the schema registry has as many replicas as that of the groups.
+/// Describes the topic of the schema registry, which gets the replication factor of
+/// `__consumer_offsets`.
 fn new_schemas_topic(config: &BrokerConfig, release: Release, is_single: bool) -> CreatableTopic {
     let model = new_topic(config, release, is_single, names::GROUP_METADATA_TOPIC);
     let options = schemas_options(model.replication_factor.try_into().unwrap_or(1));
@@ -188,7 +191,8 @@ fn new_schemas_topic(config: &BrokerConfig, release: Release, is_single: bool) -
         .with_configs(options.into())
 }
 
-/// Returns the partitions, replicas and options of any other topic.
+/// Returns the partitions, replicas and options of any topic but that of the schema registry.
+/// `is_single` is the result of `is_single_broker`.
 fn new_topic(
     config: &BrokerConfig,
     release: Release,
@@ -197,6 +201,7 @@ fn new_topic(
 ) -> CreatableTopic {
     let is_reduced =
         Owner::by_name(name).is_some() && reduced_option(config, is_single, name).is_some();
+    // A topic with one replica on a single broker gets a minimum ISR of 1, unless that is set.
     let reduce_min_isr = |option: &str, min_isr: i32, factor: i16| {
         let has_one_replica = is_single && (is_reduced || factor == 1);
         if has_one_replica && !config.given.contains_key(option) {
@@ -270,8 +275,8 @@ fn new_topic(
             )
         }
         _ => {
-            // With -1 the default of the controller applies (KIP-1211). It can differ from the
-            // broker's, so a cluster keeps the broker's until its level is raised.
+            // With -1, the controller applies its own default (KIP-1211). That may differ from the
+            // broker's, so the broker's is used while the cluster's release is below 4.3.
             let own_or_default = |option: &str, value: i32| {
                 if release < Release::V4_3 || config.given.contains_key(option) {
                     value

@@ -8,7 +8,9 @@ use barnabas_protocol::chunk::Chunks;
 use barnabas_protocol::fetch::FetchResponseFrame;
 use barnabas_protocol::response::EncodeResponse;
 
+/// The response of any API, as a trait object.
 pub trait Response: Any + Send + ThrottledResponse + ResponseErrors {
+    /// Calls `encode_frame`, which takes `self` by value and so cannot be called on a trait object.
     fn encode_boxed(
         self: Box<Self>,
         correlation_id: i32,

@@ -83,6 +83,7 @@ pub struct NodeServices {
     pub advertised: Option<Arc<AdvertisedAddresses>>,
     /// Set only under `barnabas dev`.
     pub cleared: Option<Arc<ClearedRecords>>,
+    /// The latest cluster metadata.
     pub metadata: watch::Receiver<PublishedImage>,
     pub quorum: QuorumView,
     /// Signals that the node is stopping; pending requests then end early.
@@ -94,12 +95,14 @@ pub struct NodeServices {
     pub budgets: Budgets,
     /// `None` unless the node serves metrics.
     pub request_stats: Option<Arc<RequestStats>>,
-    /// What the console shows of clients. That of a controller never records.
+    /// The clients and refusals that the console shows. A controller records none.
     pub activity: Arc<Activity>,
+    /// The login sessions of this node's console, if it runs one.
     pub console_sessions: OnceLock<Weak<dyn SessionStore>>,
 }
 
-/// The sessions of this node's console, for the consoles of other nodes behind the same address.
+/// The login sessions of this node's console. The consoles of other nodes look them up, since one
+/// address may lead a browser to any of them.
 pub trait SessionStore: Send + Sync {
     /// Returns null unless the session is valid.
     fn describe<'a>(&'a self, id: &'a str) -> BoxFuture<'a, Value>;
@@ -136,7 +139,8 @@ pub struct BrokerServices {
     pub streams_topics: StreamsTopics,
     /// Held while this node raises `streams.version`.
     pub streams_upgrade: tokio::sync::Mutex<()>,
-    /// The declared topics by name, which an automatic creation must not give the defaults.
+    /// The declared topics by name. When one of them is created automatically, it gets its declared
+    /// settings instead of the defaults.
     pub declared_topics: HashMap<String, CreatableTopic>,
     pub client_metrics: Arc<ClientMetrics>,
 }
@@ -198,7 +202,8 @@ impl NodeContext {
             && protocol.is_some_and(SecurityProtocol::uses_sasl)
     }
 
-    /// Runs work that would delay the other connections of this thread. It counts for the client's quota.
+    /// Runs `work` on a blocking thread, so that it does not delay the other connections of this
+    /// worker. Its time counts against the client's request quota.
     pub async fn compute<T: Send + 'static>(
         &self,
         work: impl FnOnce(&Self) -> T + Send + 'static,
@@ -217,7 +222,7 @@ impl NodeContext {
         done.await.map_err(|_| ErrorCode::UnknownServerError)
     }
 
-    /// Counts work on other threads for the client's quota.
+    /// Returns a meter that charges work on other threads to the client's request quota.
     pub fn time_meter(&self) -> Option<Arc<dyn TimeMeter>> {
         Some(self.throttle.clone()?)
     }
@@ -308,8 +313,8 @@ impl NodeContext {
         }
     }
 
-    /// Refuses the name of a broker resource that is not the id of this broker. `kind` and
-    /// `expected` are the kind of id and the expected one, in Kafka's words for the API.
+    /// Refuses a broker resource whose `name` is not the id of this broker. Kafka words this error
+    /// differently for each API, so `kind` and `expected` supply those parts of the message.
     pub fn check_own_id(
         &self,
         name: &str,

@@ -22,7 +22,7 @@ pub struct ControllerServices {
     pub active: ActiveController,
     /// The metadata that the options and the broker of this node have applied.
     pub applied: watch::Receiver<PublishedImage>,
-    /// The way to the next leader, for a request that ends the leadership of this node.
+    /// Reaches the next active controller, for a request that ends the leadership of this node.
     pub route: ControllerRoute,
 }
 
@@ -31,7 +31,8 @@ pub enum RequestOrigin {
     Connection,
     /// This node has sent the request to itself.
     ThisNode,
-    /// A broker has forwarded the request. It tries another controller if this one was inactive.
+    /// A broker has forwarded the request in an Envelope. A handler sets `was_inactive` if this
+    /// controller is not active, and the broker then tries another one.
     Forwarded {
         was_inactive: Arc<AtomicBool>,
     },
@@ -93,7 +94,8 @@ impl ControllerContext {
         Ok(reply)
     }
 
-    /// The refusal of a controller that is not active, which a forwarding broker gets as well.
+    /// Returns a NOT_CONTROLLER refusal. For a forwarded request it also sets `was_inactive`, which
+    /// gives the Envelope the same error.
     pub fn not_controller(&self) -> Refusal {
         if let RequestOrigin::Forwarded { was_inactive } = &self.origin {
             was_inactive.store(true, Ordering::Relaxed);
@@ -142,8 +144,8 @@ impl ActiveController {
             .unwrap_or(Err(Refusal::from_code(ErrorCode::UnknownServerError)))
     }
 
-    /// The same for the request of a client. The controller logs the changes once they are
-    /// committed, even if the client no longer waits.
+    /// Like `send`, for the request of a client. The controller writes the changes to the audit log
+    /// once they are committed, even if the client no longer waits.
     async fn send_audited<T, A>(&self, ctx: &ControllerContext, request: A) -> Result<T, Refusal>
     where
         A: Request<Controller, Response = Result<T, Refusal>>,

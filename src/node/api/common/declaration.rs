@@ -1,5 +1,6 @@
-//! The macro with which each subject declares its APIs. The code of each handler is compiled where
-//! the macro is used, with the optimization level of that place.
+//! The macro with which each subject declares its APIs. A subject is a group of related APIs with
+//! one table, such as `DataApis`. The code of each handler is compiled in the crate that uses the
+//! macro, with the optimization level of that crate.
 
 /// Defines `APIS`, the [`Api`](crate::definition::Api) of each row. The name of the subject comes
 /// first. A row has these columns:
@@ -36,6 +37,7 @@ macro_rules! apis {
         $(apis!(@typed $subject, $request, $roles, $($handler),+);)+
     };
 
+    // The remaining rules are internal. `@handlers` builds the `Handlers` of a row.
     (@handlers $request:ident, Controller, $handler:path) => {
         $crate::definition::Handlers {
             broker: None,
@@ -51,6 +53,7 @@ macro_rules! apis {
         }
     };
 
+    // `@on_broker` and `@on_controller` select the handler for each role.
     (@on_broker $request:ident, Forwarded, $controller:path) => {
         $crate::forward::forward::<$request>
     };
@@ -62,10 +65,12 @@ macro_rules! apis {
     (@on_controller $roles:ident, $broker:path, $handler:path) => { apis!(@serve $handler) };
     (@on_controller $roles:ident, $handler:path) => { apis!(@serve $handler) };
 
+    // `@serve` wraps a handler in the code that decodes its request and encodes its response.
     (@serve $handler:expr) => {
         Some(|context, call| Box::pin($crate::serve::handle_request(context, call, $handler)))
     };
 
+    // `@typed` implements `BrokerRequest`, through which injected faults call a broker's handler.
     (@typed $subject:ident, $request:ident, Controller, $handler:path) => {};
     (@typed $subject:ident, $request:ident, $($rest:tt)+) => {
         impl $crate::serve::BrokerRequest<$subject> for $request {

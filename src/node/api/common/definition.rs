@@ -28,7 +28,8 @@ pub struct Api {
     /// The lowest version that ApiVersions reports; it may be lower than `min`.
     pub advertised_min: i16,
     pub pipelining: Pipelining,
-    /// Whether the request only reads, and waits for a coordinator or a log before its size is known.
+    /// Whether the request only reads, so that `admit_repeatable` may execute it twice. The size of
+    /// its response is known only after it has waited for a coordinator or a log.
     pub is_repeatable: bool,
     pub is_flexible: fn(i16) -> bool,
     pub handlers: Handlers,
@@ -91,6 +92,7 @@ pub fn find_api(apis: &[Api], key: i16) -> Option<&Api> {
     Some(&apis[index])
 }
 
+/// Starts the execution of a request in the context `C` of a broker or a controller.
 pub type Handler<C> = fn(C, ReceivedRequest) -> ReplyFuture;
 
 /// Gets the requests of clients in place of their handlers, on a broker of `barnabas dev`.
@@ -122,7 +124,7 @@ pub enum Pipelining {
     Always,
 }
 
-/// The most memory of a request for [`Pipelining::IfSmall`].
+/// The largest estimated memory of a request that `Pipelining::IfSmall` treats as small.
 const SMALL_BYTES: usize = 16 << 10;
 
 impl Pipelining {

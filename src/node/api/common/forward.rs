@@ -33,8 +33,9 @@ const FORWARDING_TIMEOUT: Duration = Duration::from_secs(60);
 /// The usual `request.timeout.ms`. A client waits this long whatever limit its request names.
 const CLIENT_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// A controller closes the connection after a request that is too large for it. So a request is sent
-/// again only up to this many bytes in all, within the bounds of [`ATTEMPTS`].
+/// A controller closes the connection after a request that is too large for it, and a retry would
+/// fail in the same way. So the number of attempts is this many bytes divided by the size of the
+/// request, within the bounds of `ATTEMPTS`.
 const RESENT_BYTES_MAX: usize = 1 << 20;
 const ATTEMPTS: RangeInclusive<usize> = 2..=10;
 /// The header of an Envelope is not longer than this.
@@ -69,8 +70,9 @@ timed_requests!(
     CreatePartitionsRequest
 );
 
-/// The same for changes of topics. Kafka ignores their time limit while it has no controller, and
-/// executes them long after the client has reported a timeout.
+/// Like `forward`, for changes of topics, but gives up after the request's own timeout, or after
+/// `CLIENT_TIMEOUT` if that is longer. Kafka ignores the timeout while it has no controller, and
+/// executes such a change long after the client has reported a failure.
 pub async fn forward_timed<R: TimedRequest>(
     ctx: RequestContext,
     request: Arc<R>,
@@ -97,7 +99,7 @@ impl RequestContext {
 }
 
 impl NodeContext {
-    /// The same on any channel to the active controller.
+    /// Forwards a request like `RequestContext::forward`, on a given channel to the controller.
     pub async fn forward_on<R: Request>(
         &self,
         channel: &ControllerChannel,
@@ -111,6 +113,9 @@ impl NodeContext {
         decode_response::<R>(response, version, 0).map_err(|error| self.not_forwarded(&error))
     }
 
+    /// Sends an encoded request to the active controller on behalf of the client, and returns the
+    /// encoded response. If the controller reports its committed offset, this first waits until
+    /// this node has applied the metadata up to that offset.
     pub async fn send_envelope(
         &self,
         channel: &ControllerChannel,
@@ -153,6 +158,7 @@ impl NodeContext {
         Ok(response.response_data.unwrap_or_default())
     }
 
+    /// Logs why forwarding has failed, and returns the refusal for the client.
     fn not_forwarded(&self, cause: &dyn std::fmt::Display) -> Refusal {
         let listener = &self.session.listener;
         let peer = self.session.peer;

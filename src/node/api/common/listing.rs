@@ -1,8 +1,9 @@
 //! Builds a response with a long list in pieces.
 //!
-//! Entries take about ten times less memory once they are encoded. So each piece is encoded at once, within
-//! the account of memory, and the other connections of the thread run before the next. A short list stays
-//! an ordinary response.
+//! Entries take about ten times less memory once they are encoded. So the list is encoded in pieces
+//! while it is built. The memory of each piece is reserved in the node's memory account, and the
+//! other connections of the thread run between two pieces. A list that is shorter than one piece
+//! stays an ordinary response.
 
 use bytes::{BufMut, Bytes, BytesMut};
 use kafka_protocol::messages::describe_configs_response::DescribeConfigsResult;
@@ -23,7 +24,7 @@ use barnabas_protocol::chunk::{Chunk, Chunks};
 use barnabas_protocol::frame::SIZE_LEN;
 use barnabas_protocol::response::{EncodeResponse, ResponseTooLarge};
 
-/// A piece takes a few milliseconds at most.
+/// The encoded size at which a piece ends. Building one takes a few milliseconds at most.
 pub const PIECE_BYTES: usize = UNRESERVED_BYTES;
 /// The memory of a piece before it is encoded.
 const WORK_BYTES: usize = 8 * PIECE_BYTES;
@@ -83,14 +84,18 @@ pub struct Listing<'a, T: WithList> {
     pieces: Pieces,
 }
 
+/// The part of a list that is already encoded.
 #[derive(Default)]
 struct Pieces {
     encoded: Vec<Bytes>,
+    /// The number of entries in all pieces.
     count: usize,
     bytes: usize,
+    /// The errors of the encoded entries, for metrics and the console.
     errors: KeptErrors,
-    /// It lasts until the connection counts the response.
+    /// The memory of the pieces. It is held until the connection accounts for the response.
     reservation: Option<Reservation>,
+    /// The first failure to reserve or encode. It is reported when the response is encoded.
     failure: Option<anyhow::Error>,
 }
 
@@ -104,7 +109,8 @@ impl<'a, T: WithList> Listing<'a, T> {
         }
     }
 
-    /// Waits for the memory of further entries. A request must not hold them while it waits.
+    /// Reserves memory for further entries that will encode to `bytes`, and waits for it if
+    /// necessary. Call this before building the entries, so that a waiting request holds none.
     pub async fn expect(&mut self, bytes: usize) {
         if bytes >= PIECE_BYTES && self.pieces.failure.is_none() {
             self.pieces.failure = Box::pin(self.reserve(bytes)).await.err();
@@ -136,6 +142,7 @@ impl<'a, T: WithList> Listing<'a, T> {
         Reply::Boxed(BoxedResponse(Box::new(InPieces(response, self.pieces))))
     }
 
+    /// Encodes the collected entries as one piece, and then lets other tasks run.
     async fn end_piece(&mut self) {
         let mut piece = T::default();
         *piece.list() = std::mem::take(&mut self.entries);
@@ -176,6 +183,7 @@ impl<'a, T: WithList> Listing<'a, T> {
             .map_err(|_| ResponseTooLarge(total).into())
     }
 
+    /// The size that the reservation needs for the entries so far and `further_bytes` more.
     fn total_with(&self, further_bytes: usize) -> usize {
         let bytes = self.pieces.bytes + self.entry_bytes + further_bytes;
         WORK_BYTES + bytes.min(self.ctx.node.budgets.limits.one_listing)
@@ -210,11 +218,14 @@ impl<T: WithList> EncodeResponse for InPieces<T> {
             anyhow::bail!("the response is not in memory");
         };
         let is_flexible = T::header_version(version) >= 1;
+        // The frame ends with the length of the empty list, the fields after the list and, in
+        // flexible versions, one byte for zero tagged fields. `tail` takes all after the length.
         let tail =
             frame.split_off(frame.len() - T::bytes_after_list(version) - usize::from(is_flexible));
         let mut head = BytesMut::from(&frame[..]);
         let count = u32::try_from(pieces.count)?;
-        // The length of the empty list gives way to the real one.
+        // Replace the length of the empty list with the real one. A compact length is stored plus
+        // 1.
         if is_flexible {
             head.truncate(head.len() - 1);
             varint::put_unsigned(&mut head, count + 1);

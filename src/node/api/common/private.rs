@@ -1,4 +1,5 @@
-//! Who may use a private API: only another node of the cluster.
+//! Who may use a private API, which is one that Apache Kafka lacks: only another node of the
+//! cluster.
 //!
 //! Their messages change the quorum, or name the user for whom they act. The sender needs ClusterAction.
 //! That proves nothing in a cluster without ACLs, so it must also use a listener that is meant for nodes.
@@ -9,7 +10,8 @@ use barnabas_protocol::error::Refusal;
 use barnabas_security::acl::Operation;
 use barnabas_security::session::ListenerKind;
 
-/// `further` has the operations on the cluster that this API needs besides ClusterAction.
+/// Refuses a request of a private API unless another node has sent it. `further` lists the
+/// operations on the cluster that the API needs besides ClusterAction.
 pub fn admit(ctx: &NodeContext, further: &[Operation]) -> Result<(), Refusal> {
     let kind = ctx.session.kind;
     if kind != ListenerKind::Controller || !ctx.admits_voter_early() {
@@ -24,6 +26,8 @@ pub fn admit(ctx: &NodeContext, further: &[Operation]) -> Result<(), Refusal> {
     }
 }
 
+/// Refuses a request that has not arrived on an inter-broker listener, and any request while this
+/// node is the only one of its cluster.
 fn check_listener_of_broker(ctx: &NodeContext) -> Result<(), Refusal> {
     let image = ctx.image();
     let listener = &*ctx.session.listener;

@@ -24,7 +24,7 @@ pub trait ResponseErrors {
     fn visit_errors(&self, visit: &mut dyn FnMut(&ResponseError<'_>));
 }
 
-/// A code other than NONE, with what the response has about it.
+/// An error code other than NONE, with the topic, group and message that the response has for it.
 #[derive(Clone, Copy, Default, PartialEq)]
 pub struct ResponseError<'a> {
     pub code: i16,
@@ -47,9 +47,11 @@ impl ResponseError<'_> {
 #[derive(Default)]
 pub(crate) struct KeptErrors(Vec<(KeptError, usize)>);
 
+/// An owned copy of a `ResponseError`.
 struct KeptError {
     code: i16,
     topic_id: Option<TopicId>,
+    /// The topic, the group and the message.
     texts: [Option<Box<str>>; 3],
 }
 
@@ -94,6 +96,7 @@ trait Detail {
     fn add_to<'a>(&'a self, error: &mut ResponseError<'a>);
 }
 
+/// Implements `Detail` for each type. The closure stores the field in the error.
 macro_rules! details {
     ($($kind:ty: |$field:ident, $error:ident| $body:expr;)+) => { $(
         impl Detail for $kind {
@@ -123,8 +126,9 @@ details! {
     };
 }
 
-/// Follows a path of lists to the field with an error code. The fields in brackets are details: of
-/// the items of a list, or beside the code.
+/// Calls `$visit` with each non-zero error code at a path such as
+/// `topics[name].partitions.error_code`, by looping over each list on the path. The fields in
+/// brackets are added to the error as a `Detail`. `$outer` collects those of the enclosing lists.
 macro_rules! visit_path {
     ($visit:ident, $owner:ident, ($($outer:expr,)*), $code:ident $([$($detail:ident)+])?) => {
         if $owner.$code != 0 {
@@ -142,6 +146,8 @@ macro_rules! visit_path {
     };
 }
 
+/// Implements `ResponseErrors` for each response from the paths to its error codes, in the syntax
+/// of `visit_path`.
 macro_rules! error_paths {
     ($($response:ident: $($($field:ident $([$($detail:ident)+])?).+),+;)+) => { $(
         impl ResponseErrors for $response {

@@ -39,8 +39,10 @@ pub type ReplyFuture = BoxFuture<'static, Result<EncodedReply, CloseConnection>>
 /// The result of a request handler.
 pub enum Reply<T> {
     Now(T),
-    /// Like `Now`, for a response that is partly encoded.
+    /// Like `Now`, for a response whose list is already encoded (see `listing.rs`).
     Boxed(BoxedResponse),
+    /// The response is pending. If the API allows pipelining, later requests are executed
+    /// meanwhile.
     Pending(BoxFuture<'static, T>),
     /// The response is pending, and the connection's next request is executed only after it.
     PendingInOrder(BoxFuture<'static, T>),
@@ -105,6 +107,7 @@ pub struct ReceivedRequest {
     pub body: Bytes,
 }
 
+/// What metrics, quotas and the response need of a request besides its body.
 #[derive(Clone, Copy)]
 pub struct RequestFacts {
     pub api_key: i16,
@@ -113,6 +116,7 @@ pub struct RequestFacts {
     pub correlation_id: i32,
     /// Whether metrics count the request.
     pub is_counted: bool,
+    /// Set on the fast paths of Produce and Fetch, which do their work before `Execution` begins.
     pub shared_work: Option<SharedWork>,
     /// Whether the next requests may be executed while the response to this one is pending.
     pub allows_pipelining: bool,
@@ -194,13 +198,15 @@ where
         .map_err(NoRefusal::Unencodable)
 }
 
-/// A request from its header to its end.
+/// Accompanies a request from its header to its encoded response, and reports its time, size and
+/// errors to quotas, metrics and the console.
 pub struct Execution {
     api_name: &'static str,
     allows_pipelining: bool,
     version: i16,
     correlation_id: i32,
     response_bytes_max: u32,
+    /// The memory that the request holds while its response is pending.
     kept_bytes: u32,
     client_id: Option<StrBytes>,
     throttle: Option<Arc<ClientThrottle>>,
@@ -211,6 +217,7 @@ pub struct Execution {
 }
 
 impl Execution {
+    /// Like `begin`, and also reads the request's group id for the console's list of refusals.
     pub fn of_request(context: &NodeContext, call: &ReceivedRequest) -> Self {
         let mut execution = Self::begin(context, call.facts);
         if let Some(watcher) = &mut execution.watcher {
@@ -284,6 +291,7 @@ impl Execution {
         })
     }
 
+    /// Ends the request without a response, and returns the error that closes its connection.
     pub fn close(mut self, cause: String) -> Result<EncodedReply, CloseConnection> {
         let client_id = self.client_id.clone();
         if let Some(meter) = &mut self.meter {
@@ -313,6 +321,7 @@ impl Execution {
         polled
     }
 
+    /// Records in the metrics that the request has begun to wait.
     fn waits(&mut self) {
         if let Some(meter) = &mut self.meter {
             meter.waits();
@@ -327,6 +336,7 @@ impl Execution {
         output
     }
 
+    /// Returns the start time of a measurement; `None` unless a quota limits the request's time.
     fn begin_part(&self) -> Option<Instant> {
         let is_timed = self.throttle.as_ref().is_some_and(|it| it.is_timed());
         is_timed.then(clock::now)
@@ -388,7 +398,8 @@ impl Execution {
     }
 }
 
-/// The response of any API, until it is encoded. With it, the end of a request is compiled once.
+/// The response of any API as a trait object, so that `Execution::end` is compiled once and not for
+/// each API. It is implemented for `Option`, from which `take_frame` can move the response.
 trait AnyResponse {
     fn throttle_field(&mut self) -> Option<&mut i32>;
 
@@ -435,7 +446,8 @@ pub async fn response_bytes(reply: ReplyFuture) -> Result<Bytes, String> {
     }
 }
 
-/// The same for a response that may contain parts of files. It begins with its size.
+/// Like `response_bytes`, for a response that may contain slices of files. The result includes the
+/// size prefix of the frame.
 pub async fn response_chunks(reply: ReplyFuture) -> Result<Chunks, String> {
     let chunks = match reply.await {
         Ok(EncodedReply::Now(chunks)) => Ok(chunks),

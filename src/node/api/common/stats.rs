@@ -59,7 +59,7 @@ pub(crate) struct RequestMeter {
     shard: Shard,
     client: Option<Arc<ClientTraffic>>,
     api_name: &'static str,
-    /// Times of the stopwatch.
+    /// This and the next two fields are readings of `clock::stopwatch_nanos`.
     began: u64,
     /// The end of the request unless it waits, if that is known already.
     work_ended: Option<u64>,
@@ -220,7 +220,8 @@ impl RequestCounts {
         self.immediate.count() + self.waited.count()
     }
 
-    /// The times of all requests in each phase, and in both.
+    /// Returns the times of all requests before their first wait ("local"), after it ("remote"),
+    /// and in total. A request that never waited has a remote time of zero.
     pub fn phases(&self) -> [(&'static str, Histogram); 3] {
         let mut local = self.immediate.clone();
         let mut total = self.immediate.clone();

@@ -1,5 +1,6 @@
-//! Handlers ask here before a request leaves something new in memory: a member, an offset, a
-//! producer or a partition. `state/growth.rs` has the rule.
+//! Handlers call these checks before a request leaves something new in memory: a member, an offset,
+//! a producer or a partition. A check that passes also charges the bytes to the client. Requests
+//! are refused only while memory is scarce; `state/growth.rs` has the rule.
 
 use std::sync::LazyLock;
 use std::sync::atomic::Ordering;
@@ -18,12 +19,14 @@ const LOGGER: &str = "barnabas::api::serve";
 
 /// The memory of a group, a member, a transactional id or a partition, apart from its texts.
 pub const ENTRY_BYTES: usize = 4 << 10;
-/// What the partitions of a new member may take, which only a measurement shows.
+/// An allowance for the assignment of a member, whose real size only a measurement shows. It only
+/// makes the next measurement of memory come sooner.
 const ASSIGNMENT_BYTES: usize = 128 << 10;
 const MESSAGE: &str = "The node is short of memory (node.memory.bytes), and this client or its user has stored too much.";
 
 impl NodeContext {
-    /// Frequent requests find out whether they store something new only if this is true.
+    /// Whether over half of the node's memory is in use. Only then do frequent requests take the
+    /// time to find out whether they would store something new.
     pub fn is_memory_scarce(&self) -> bool {
         memory::is_scarce(memory::used(), self.node.budgets.node_bytes)
     }
@@ -35,7 +38,8 @@ impl NodeContext {
             + self.client_id.as_ref().map_or(0, |it| it.len())
     }
 
-    /// Admits a request whose content a coordinator keeps. All clients try again after the error.
+    /// Admits a request whose content a coordinator keeps, or refuses it with an error that all
+    /// clients retry. `is_new` is false if the request only replaces existing state.
     pub fn admit_to_coordinator(&self, is_new: bool) -> Result<(), Refusal> {
         memory::expect_growth(ASSIGNMENT_BYTES);
         let growth = if is_new {
@@ -68,6 +72,7 @@ impl NodeContext {
         Err(Refusal::new(code, MESSAGE))
     }
 
+    /// Counts a refusal for lack of memory, and logs it at a limited rate.
     pub(crate) fn report_refusal_to_store(&self) {
         static LIMIT: LazyLock<LogLimit> = LazyLock::new(LogLimit::default);
         self.node.budgets.refusals.fetch_add(1, Ordering::Relaxed);
@@ -95,8 +100,10 @@ impl RequestContext {
         self.admit_to_coordinator(is_new)
     }
 
-    /// Admits a new producer to a partition that has so many. Finished jobs cannot be told from living
-    /// applications by their clients, but they crowd only their own partitions.
+    /// Admits a new producer to a partition that already has `producers` of them, or refuses it
+    /// with `code`. The client does not show whether it is one of many short jobs or a lasting
+    /// application, but such jobs crowd only their own partitions. So the producer counts as a
+    /// running one while its partition is within an even share of memory.
     pub fn admit_producer(&self, producers: usize, code: ErrorCode) -> Result<(), Refusal> {
         // `PRODUCER_BYTES` is a generous bound, so these producers take about a sixteenth of the node.
         let share =

@@ -12,7 +12,7 @@ use kafka_protocol::protocol::StrBytes;
 use barnabas_config::{ConfigError, ErrorKind};
 use barnabas_protocol::error::{ErrorCode, Refusal};
 
-/// A reference to a text takes about this much itself.
+/// Texts up to this length are copied, since a shared reference takes about as much memory.
 const COPIED_BYTES_MAX: usize = 64;
 
 /// Copies a string out of a request, so that the request's buffer can be freed.

@@ -55,7 +55,7 @@ use barnabas_security::session::Session;
 
 const LOGGER: &str = "barnabas::api::throttle";
 
-/// A response that may tell the client its throttle time.
+/// A response that may carry a throttle time.
 pub trait ThrottledResponse {
     /// The field for the throttle time in milliseconds, if the response has one.
     fn throttle_time_ms(&mut self) -> Option<&mut i32>;
@@ -148,6 +148,7 @@ pub struct ClientThrottle {
     progress: Mutex<Progress>,
 }
 
+/// The state of the quota accounting for one request.
 #[derive(Default)]
 struct Progress {
     /// The part of the request's time that its quota has counted.
@@ -197,7 +198,8 @@ impl ClientThrottle {
         }
     }
 
-    /// Returns the throttle time if a Fetch response must be sent without its records.
+    /// Decides whether a Fetch response may carry `bytes` of records. If not, returns the throttle
+    /// time. Otherwise marks the fetch as admitted, so that its bytes are counted when it ends.
     pub fn hold_back_records(&self, bytes: usize) -> Option<i32> {
         let mut progress = self.progress.lock();
         if progress.is_exempt {
@@ -258,6 +260,7 @@ impl ClientThrottle {
         }
     }
 
+    /// Charges the request quota for the time that was not charged yet, and returns the delay.
     fn count_time(&self, progress: &mut Progress, summary: &RequestSummary) -> Duration {
         if progress.is_exempt || !self.is_timed() {
             return Duration::ZERO;
@@ -267,6 +270,7 @@ impl ClientThrottle {
             .record_time(clock::now(), summary.busy - counted)
     }
 
+    /// Makes the connection read no requests for this time.
     fn pause(&self, millis: i32) {
         let millis = millis.min(throttle_time_ms(THROTTLING_MAX));
         self.session.read_pause.set_ms(millis.unsigned_abs());

@@ -15,6 +15,7 @@ use barnabas_replica::partition::Partition;
 /// What the version of a request shows about its producer.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum ProducerProtocol {
+    /// The producer does not support the error TRANSACTION_ABORTABLE.
     Original,
     KnowsAbortableError,
     /// The producer uses transaction version 2, and leaves it to brokers to add partitions.
@@ -29,8 +30,11 @@ pub struct WritingTransaction<'a> {
 }
 
 impl WritingTransaction<'_> {
-    /// Returns what the append to each partition needs. Each comes with the first sequence of its
-    /// batch, and the partitions of a topic are adjacent.
+    /// Verifies that the transaction includes the partitions, and returns what the append to each
+    /// one needs. An open transaction of an earlier producer epoch is aborted first.
+    ///
+    /// Each partition is given with the base sequence of its batch, and the partitions of a topic
+    /// must be adjacent.
     pub async fn verify(
         &self,
         ctx: &RequestContext,
@@ -48,7 +52,7 @@ impl WritingTransaction<'_> {
             }
         }
         if has_aborted {
-            // A marker ends the verifications that are under way.
+            // The abort marker has invalidated the verifications above, so they are repeated.
             let repeated = Box::pin(self.ask_coordinator(ctx, partitions)).await;
             return results
                 .into_iter()
@@ -59,6 +63,8 @@ impl WritingTransaction<'_> {
         results
     }
 
+    /// Begins a verification on each partition, and sends one request to the coordinator for those
+    /// that need one. With transaction version 2, that request adds them to the transaction.
     async fn ask_coordinator(
         &self,
         ctx: &RequestContext,
@@ -118,7 +124,8 @@ impl WritingTransaction<'_> {
         results
     }
 
-    /// Whether the producer must retry after an error, but does not know that of this code.
+    /// Whether the producer should retry after this error, but does not treat its code as
+    /// retriable. The caller then sends another code.
     pub fn needs_retriable_code(&self, code: ErrorCode) -> bool {
         use ErrorCode::{
             ConcurrentTransactions, CoordinatorLoadInProgress, CoordinatorNotAvailable,
@@ -134,6 +141,7 @@ impl WritingTransaction<'_> {
         ) || (code == ConcurrentTransactions && self.protocol != ProducerProtocol::AddsImplicitly)
     }
 
+    /// Translates an error of the coordinator into the code that the producer gets for its write.
     fn code_for_producer(&self, code: ErrorCode) -> ErrorCode {
         match (code, self.protocol) {
             (ErrorCode::ProducerFenced, _) => ErrorCode::InvalidProducerEpoch,

@@ -59,6 +59,8 @@ pub(super) fn find_cause(ctx: &NodeContext, refused: &Refused) -> Option<Cause> 
     })
 }
 
+/// Returns the size that `RequestWatcher::keep_size` has stored for the last oversized batch of
+/// `topic` on this connection. `option` is the topic option that the batch exceeded.
 fn too_large(ctx: &NodeContext, topic: &str, option: &'static str) -> Option<Cause> {
     let batches = ctx.session.client.get()?.oversized_batches.lock();
     let batch = batches.iter().find(|it| &*it.topic == topic)?;
@@ -69,6 +71,8 @@ fn too_large(ctx: &NodeContext, topic: &str, option: &'static str) -> Option<Cau
     })
 }
 
+/// The operations whose absence can make `api` fail with TOPIC_AUTHORIZATION_FAILED. The next three
+/// functions do the same for the other resource types.
 fn needed_on_topic(api: &str) -> &'static [Operation] {
     match api {
         "Produce" | "AddPartitionsToTxn" => &[Write],

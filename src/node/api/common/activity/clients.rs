@@ -24,7 +24,8 @@ struct Row<'a> {
     library: Option<(&'a str, &'a str)>,
 }
 
-/// The clients with their libraries. Without Describe on the cluster, only those of the user.
+/// Lists the connected clients with their libraries. A user without Describe on the cluster gets
+/// only the clients with the user's own principal.
 pub fn clients(ctx: &RequestContext) -> Value {
     start(&ctx.broker);
     let sessions = ctx.node.activity.sessions();
@@ -67,6 +68,7 @@ pub fn clients(ctx: &RequestContext) -> Value {
     answer
 }
 
+/// Whether a connection comes from another node of the cluster, and not from a client.
 fn is_node(session: &Session) -> bool {
     match session.client.get() {
         Some(name) => name.is_node,

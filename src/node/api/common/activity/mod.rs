@@ -1,5 +1,5 @@
-//! What only this broker knows, in the JSON of the console. Each function applies the ACLs of the
-//! user in its context.
+//! Data that only this broker has, as JSON for the web console. Each function applies the ACLs of
+//! the console's user, whose principal is in the request context.
 //!
 //! - `watcher`: names the client of a session, and records the errors of its requests.
 //! - `causes`: finds the causes that responses do not contain.
@@ -7,7 +7,7 @@
 //! - `refusals`: the latest refused requests and connections.
 //! - `rebalances`: the latest rebalances of a group.
 //! - `remote_bytes`: the sizes of partitions in remote storage.
-//! - `recording`: the switch.
+//! - `recording`: starts the recording of these data.
 //! - `visibility`: what a user may read.
 
 mod causes;

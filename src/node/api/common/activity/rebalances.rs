@@ -11,7 +11,8 @@ use barnabas_coordinator::group::requests::{ListRebalances, ListedRebalance, Nam
 use barnabas_protocol::error::Refusal;
 use barnabas_security::acl::{Operation, Resource};
 
-/// The reasons of Java's consumer that are constants, and so name no topic.
+/// Rebalance reasons of the Java consumer that are fixed texts. They cannot contain a topic name,
+/// so they are shown without a check of ACLs.
 const OPEN_CLIENT_REASONS: &[&str] = &[
     "consumer poll timeout has expired.",
     "rebalance enforced by user",

@@ -9,7 +9,8 @@ use barnabas_net::activity::{Cause, RefusalEntry, SCHEMA_REGISTRY};
 use barnabas_protocol::error::ErrorCode;
 use barnabas_security::acl::{Operation, Resource};
 
-/// The errors whose messages name at most the topic or the group of their entry.
+/// The errors whose messages name nothing but the topic or the group of the refusal. A user who may
+/// see the refusal may therefore see its message too.
 const WITH_OPEN_MESSAGE: &[ErrorCode] = &[
     ErrorCode::FencedMemberEpoch,
     ErrorCode::GroupMaxSizeReached,
@@ -19,7 +20,8 @@ const WITH_OPEN_MESSAGE: &[ErrorCode] = &[
     ErrorCode::UnsupportedAssignor,
 ];
 
-/// The refusals, newest first. Without Describe on the cluster, only those of the user.
+/// Lists the refusals, newest first, without those for topics or groups that the user may not
+/// describe. A user without Describe on the cluster gets only the refusals of its own principal.
 pub fn refusals(ctx: &RequestContext) -> Value {
     start(&ctx.broker);
     let activity = &ctx.node.activity;
@@ -65,7 +67,7 @@ pub fn refusals(ctx: &RequestContext) -> Value {
     answer
 }
 
-/// The cause if it is known, and else the message.
+/// Explains a refusal: by its cause if one was found, and otherwise by its error message.
 fn reason(ctx: &NodeContext, entry: &RefusalEntry) -> String {
     match entry.refused.cause {
         Some(Cause::MissingPermission {
@@ -89,7 +91,8 @@ fn reason(ctx: &NodeContext, entry: &RefusalEntry) -> String {
     }
 }
 
-/// The message if it reveals no hidden name, and else the default one.
+/// Returns the recorded message if it cannot reveal a name that the user may not see. Otherwise
+/// returns a generic message.
 fn message<'a>(ctx: &NodeContext, entry: &'a RefusalEntry) -> &'a str {
     let refused = &entry.refused;
     let is_open = match (refused.api, refused.error) {

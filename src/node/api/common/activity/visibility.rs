@@ -18,14 +18,16 @@ pub(super) fn may_see<'a>(
     ctx.node.authorizer.is_none() || (!is_shortened(name) && ctx.visible(resource(name)))
 }
 
-/// Whether a free text reveals no hidden topic. Any word may be the name of one, also of a deleted
-/// one, so only a user whose ACLs have a wildcard passes this for a sentence.
+/// Whether the user may read a free text, such as an error message. Any word in it could be the
+/// name of a topic, even of a deleted one, so the user needs Describe on each word. For a whole
+/// sentence, only an ACL with a wildcard grants that.
 pub(super) fn may_read(ctx: &NodeContext, text: &str) -> bool {
     let is_visible = |name| ctx.visible(Resource::Topic(name));
     ctx.node.authorizer.is_none() || (!is_shortened(text) && possible_topics(text).all(is_visible))
 }
 
-/// The words of a text, also without what may be the number of a partition or a full stop.
+/// Returns everything in a text that could be a topic name: each word, and each prefix of a word
+/// that ends before `-` or `.`, since a partition number or a full stop may follow a name.
 fn possible_topics(text: &str) -> impl Iterator<Item = &str> {
     let words =
         text.split(|it: char| !it.is_ascii_alphanumeric() && !matches!(it, '.' | '_' | '-'));

@@ -14,7 +14,7 @@ use barnabas_protocol::error::ErrorCode;
 use barnabas_security::acl::{Operation, Resource};
 use barnabas_security::session::{ClientName, OversizedBatch, Session};
 
-/// The most entries that one response adds.
+/// The most refusals that are recorded for one response.
 const ERRORS_OF_RESPONSE_MAX: usize = 8;
 
 /// The errors after which a client goes on by itself: it rejoins, finds a new leader or tries again.
@@ -49,9 +49,10 @@ const NODE_CLIENT_PREFIXES: [&str; 3] = ["broker-", "controller-", "AddPartition
 /// Calls its argument with each error of a response.
 type Errors<'a> = &'a dyn Fn(&mut dyn FnMut(&ResponseError<'_>));
 
-/// Watches one request of a client.
+/// Records the errors of one client request in the node's list of refusals.
 pub struct RequestWatcher {
     ctx: NodeContext,
+    /// The group that the request names, if `read_group` has found one.
     group: Option<Arc<str>>,
 }
 
@@ -66,6 +67,7 @@ impl RequestWatcher {
         }
     }
 
+    /// Stores the client's name in its session at the first request. Returns `None` for a node.
     #[inline(never)]
     fn of_client(ctx: &NodeContext) -> Option<Box<Self>> {
         let name = ctx.session.client.get_or_init(|| {
@@ -141,7 +143,8 @@ impl RequestWatcher {
         }
     }
 
-    /// Returns `None` for a normal step of the protocol.
+    /// Converts an error into an entry for the console; `None` if the error is a normal step of the
+    /// protocol.
     fn explain(&self, error: &ResponseError<'_>) -> Option<Refused> {
         let code = ErrorCode::from_code(error.code).unwrap_or(ErrorCode::UnknownServerError);
         let api = self.ctx.api_name;
@@ -177,7 +180,8 @@ pub fn record_bad_header(node: &NodeServices, session: &Session, close: &CloseCo
     node.activity.record_cause(client, &close.cause);
 }
 
-/// Any client can choose the id of a node, so it also needs the listener and the permission of one.
+/// Whether another node has sent the request. Any client can choose a node's client id, so the
+/// sender must also use the inter-broker listener and have ClusterAction.
 fn is_node(ctx: &NodeContext) -> bool {
     let id = ctx.client_id.as_deref().unwrap_or_default();
     let mut rests = NODE_CLIENT_PREFIXES
@@ -188,6 +192,8 @@ fn is_node(ctx: &NodeContext) -> bool {
         && ctx.may_quietly(Operation::ClusterAction, Resource::Cluster)
 }
 
+/// Reads the group id from the start of a request body, without decoding the rest. Returns `None`
+/// for APIs that do not begin with one.
 fn group_of(api: &str, version: i16, body: &[u8]) -> Option<Arc<str>> {
     let first_flexible_version = match api {
         "ConsumerGroupHeartbeat" | "ShareGroupHeartbeat" | "StreamsGroupHeartbeat" => 0,
@@ -198,6 +204,7 @@ fn group_of(api: &str, version: i16, body: &[u8]) -> Option<Arc<str>> {
         "JoinGroup" => 6,
         "OffsetFetch" if version < 8 => 6,
         "OffsetCommit" => 8,
+        // This API has no flexible version.
         "OffsetDelete" => i16::MAX,
         _ => return None,
     };

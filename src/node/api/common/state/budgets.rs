@@ -1,4 +1,4 @@
-//! What the requests of one role may use together.
+//! The memory and the threads that all requests to a broker, or to a controller, share.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, AtomicUsize};
@@ -14,14 +14,17 @@ use barnabas_os::{memory, per_worker};
 
 pub struct Budgets {
     pub limits: MemoryLimits,
-    /// `limits.one_frame`, or more once a client has sent what the options of a topic allow.
+    /// The largest frame that is accepted without a review. It starts at `limits.one_frame`, and
+    /// `review_frame` raises it if `max.message.bytes` of a topic allows larger batches.
     pub frame_limit: AtomicUsize,
     pub memory: Arc<MemoryAccount>,
-    /// The threads that compute for requests beside the workers.
+    /// Limits how many requests run work on blocking threads at once (`NodeContext::compute`).
     pub(crate) threads: Arc<Semaphore>,
+    /// The memory that the node may use (`node.memory.bytes`).
     pub node_bytes: usize,
     pub(crate) growth: Mutex<GrowthLedger>,
-    /// The requests that were refused because they would store more.
+    /// The number of requests that were refused because they would store more while memory is
+    /// short.
     pub refusals: AtomicU64,
 }
 

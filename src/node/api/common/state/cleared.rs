@@ -1,8 +1,9 @@
 //! The records that a reset of `barnabas dev` has deleted while clients keep running.
 //!
-//! A consumer that had not read them all would get OFFSET_OUT_OF_RANGE, move to `latest`, and miss the
-//! first records of the next test. So its offset counts as the end of the deleted records, and it sees a
-//! gap like one of compaction.
+//! A reset deletes all records between two tests. A consumer that had not read them all would get
+//! OFFSET_OUT_OF_RANGE, move to `latest`, and miss the first records of the next test. So its
+//! offset is treated as the end of the deleted records, and it sees a gap like one that compaction
+//! leaves.
 
 use std::sync::Arc;
 

@@ -16,7 +16,8 @@ const LOGGER: &str = "barnabas::api::state::creation_failures";
 /// The time between two warnings about one internal topic. Clients retry several times a second.
 const WARNING_INTERVAL: Duration = Duration::from_secs(60);
 
-/// The time of the last warning about each internal topic, and the limit for all others.
+/// The time of the last warning about each internal topic, and the rate limit for log lines about
+/// all other topics.
 #[derive(Default)]
 pub struct CreationFailures(Mutex<BTreeMap<&'static str, Instant>>, LogLimit);
 

@@ -1,10 +1,13 @@
-//! Decides who may store more on a node that uses over half of its memory.
+//! Decides which clients may make a node store more while memory is scarce, which means that over
+//! half of it is in use.
 //!
 //! Kafka's records do not say who created a group or a producer. So this ledger counts what each
-//! user has asked to store since memory became scarce. A user may take as much as it leaves free,
-//! and one of its clients half of that. Nobody is charged more than the memory has really grown, so
-//! clients that only replace what they have stored are not refused. What a node has loaded at its start has
-//! no known owner, so it counts against each who goes on to store more than a little.
+//! user and each client has asked to store since memory became scarce. A user may store as much as
+//! is still free, and one of its clients half of that. Nobody is charged more than the memory has
+//! really grown, so a client that only replaces its own state is not refused.
+//!
+//! The state that the node had before the counting began, such as that loaded at its start, has no
+//! known owner. It is charged to every user or client that goes on to store more than a little.
 
 use std::hash::{BuildHasher, Hash, RandomState};
 use std::sync::Arc;
@@ -17,14 +20,16 @@ const COUNTERS: usize = 4096;
 
 pub(crate) struct GrowthLedger {
     node_bytes: usize,
+    /// The memory of requests in flight, which is in use but is not stored state.
     requests: Arc<MemoryAccount>,
     hasher: RandomState,
-    /// The least use since memory became scarce.
+    /// The lowest memory use since memory became scarce. Growth is measured from it.
     lowest: usize,
     /// What the node had stored beyond half of its memory before the counters began.
     inherited: usize,
-    /// Those of a user and of a client at each index; empty while memory is not scarce.
+    /// At each index, the counter of a user and that of a client. Empty while memory is not scarce.
     counters: Vec<[Counter; 2]>,
+    /// The last admitted request. The next call of `admit` charges it for unexpected growth.
     last: Option<AdmittedRequest>,
 }
 
@@ -37,16 +42,20 @@ struct AdmittedRequest {
 
 #[derive(Clone, Copy, Default)]
 struct Counter {
-    /// It includes growth that has only followed a request, and may have another cause.
+    /// The bytes of `requested`, plus the growth that was measured after the requests. The latter
+    /// may have had another cause.
     charged: usize,
+    /// The bytes that admitted requests have declared as new.
     requested: usize,
 }
 
 /// What a request may store.
 #[derive(Clone, Copy)]
 pub(crate) enum Growth {
+    /// The bytes of something that does not exist yet, such as a new group.
     New(usize),
-    /// A member or a producer that exists already has to go on, as long as the node can bear that.
+    /// The bytes for a member or a producer that is already running. It is admitted even beyond its
+    /// user's share, as long as enough memory is free.
     OfRunning(usize),
 }
 
@@ -70,7 +79,8 @@ impl GrowthLedger {
         }
     }
 
-    /// Counts `growth` if a node that has `used` so much may store it for this client.
+    /// Returns whether a client may store `growth`, and if so charges it to the client and its
+    /// user. `used` is the memory that the node uses now.
     pub(crate) fn admit(
         &mut self,
         user: &str,
@@ -102,6 +112,9 @@ impl GrowthLedger {
         let share = share_of_user(used, self.node_bytes);
         let own = [self.index(user), self.index((user, client))];
         let bytes = growth.bytes();
+        // The totals that the user (kind 0) and the client (kind 1) would reach. They include
+        // `inherited` once the user has stored more than 1/128 of the node's memory, or the client
+        // more than 1/256.
         let [of_user, of_client] = [0, 1].map(|kind| {
             let counter = &mut self.counters[own[kind]][kind];
             counter.charged = counter.charged.min(used - self.lowest);
@@ -109,6 +122,7 @@ impl GrowthLedger {
                 counter.charged.min(counter.requested) <= self.node_bytes / [128, 256][kind];
             counter.charged + bytes + if is_little { 0 } else { self.inherited }
         });
+        // A running client may exceed its share with a request of at most 1/16 of the free memory.
         let fits = (of_user <= share && of_client <= share / 2)
             || (matches!(growth, Growth::OfRunning(_)) && 16 * bytes <= free);
         if fits {

@@ -46,6 +46,7 @@ pub(crate) fn ip_to_string(ip: IpAddr) -> String {
 /// | `WAITING` | `DONE` when the client uses an address, or after the hint |
 #[derive(Default)]
 pub struct ReachabilityHints {
+    /// The state in the table above.
     published_port: AtomicU8,
     /// The client whose first request after Metadata is awaited.
     awaited: Mutex<Option<IpAddr>>,
@@ -68,7 +69,9 @@ impl ReachabilityHints {
     }
 }
 
-/// Notes that a client gets the address of this node, and logs a hint if it cannot reach it.
+/// Records that a client was given `host` and `port` as the address of this node. Logs a hint if
+/// the address is a loopback one and the client is on another machine, or if a client outside the
+/// container does not use it within `FIRST_USE_MAX`.
 pub fn address_sent(
     hints: &Arc<ReachabilityHints>,
     session: &Session,

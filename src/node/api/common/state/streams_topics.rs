@@ -36,6 +36,8 @@ pub struct Claim {
 }
 
 impl StreamsTopics {
+    /// Marks the `missing` topics as being created and returns them, except those that another
+    /// heartbeat is creating or whose creation has failed recently.
     pub fn claim(&self, missing: &[TopicInfo], now: Instant) -> Claim {
         let mut creations = self.0.lock();
         let mut claim = Claim::default();

@@ -1,6 +1,9 @@
 //! The clients that have asked for their subscription, with their latest series. The checks of
 //! their requests, and the order of these checks, are those of Kafka's ClientMetricsManager.
 //!
+//! An instance is one client instance id of KIP-714, and a series is one metric value with its
+//! labels, as Prometheus scrapes it.
+//!
 //! | event | effect on the instance |
 //! |---|---|
 //! | a request with an unknown id | It begins, and belongs to the user of the request. |
@@ -107,10 +110,12 @@ struct Instance {
     last_request: Instant,
     expiry: Instant,
     subscription: Arc<ClientSubscription>,
+    /// The `Subscriptions::version` from which `subscription` was computed.
     subscriptions_version: u64,
     pace: Pace,
     series: Arc<[Series]>,
     series_bytes: usize,
+    /// Whether a push has lost series before. Only the first loss of an instance is logged.
     has_dropped_series: bool,
 }
 
@@ -177,8 +182,9 @@ impl Instances {
         checked.map(|()| subscription)
     }
 
-    /// Stores the series of a push that was admitted with `subscription`. Returns what is left
-    /// out or evicted; with a reason only for the first push of the instance that loses series.
+    /// Stores the series of a push that was admitted with `subscription`. Returns the number of
+    /// series that were left out or evicted. The result has a reason, which the caller logs, only
+    /// the first time that the instance loses series.
     pub(super) fn store(
         &mut self,
         sender: &Sender,
@@ -247,6 +253,8 @@ impl Instances {
     fn request_received(&mut self, sender: &Sender, now: Instant) -> &mut Instance {
         self.remove_expired(now);
         let key = sender.key();
+        // The instance leaves all indexes and the memory count, and is inserted again with new
+        // times.
         let instance = self.remove(&key);
         let mut instance =
             instance.unwrap_or_else(|| Box::new(Instance::new(sender, &self.subscriptions, now)));
@@ -353,6 +361,8 @@ impl Instance {
         }
     }
 
+    /// Checks the timing, subscription id, codec and size of a push, and records its time in
+    /// `pace`.
     fn check_push(&mut self, push: Push, now: Instant) -> Result<(), ErrorCode> {
         let pace = &mut self.pace;
         if pace.is_terminating {
@@ -384,6 +394,7 @@ impl Instance {
 }
 
 impl Pace {
+    /// Whether the push interval has passed since the last accepted request.
     fn is_due(&self, subscription: &ClientSubscription, now: Instant) -> bool {
         let last = self.last_accepted;
         last.is_none_or(|last| now + CLOCK_TOLERANCE >= last + subscription.interval())
@@ -404,15 +415,17 @@ fn client_labels<'a>(
     CLIENT_LABELS.into_iter().zip(values)
 }
 
-/// A scrape repeats the labels of a client in each series, so long ones allow fewer series.
+/// The most series that a client may have. A scrape repeats the client's labels in each series, so
+/// long labels allow fewer series.
 fn series_max(client: &Client, user: &str) -> usize {
     let labels = client_labels(client, user);
     let bytes = labels.map(|(name, value)| name.len() + value.len().min(LABEL_VALUE_BYTES_MAX));
     SERIES_MAX.min(SERIES_BYTES_MAX / bytes.sum::<usize>())
 }
 
-/// At most `count_max` series: those of a push with the fewest labels, and then the previous
-/// counters whose names the push lacks.
+/// Returns at most `count_max` series. Those of the push come first, and if they are too many,
+/// those with the fewest labels are kept. Any room that remains goes to the `previous` counters
+/// whose names the push lacks.
 fn merge(previous: &[Series], pushed: PushedSeries, count_max: usize) -> (Vec<Series>, Dropped) {
     let PushedSeries {
         mut series,

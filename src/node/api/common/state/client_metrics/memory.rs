@@ -1,4 +1,5 @@
-//! The memory that the series of each user and client id take, and whose series end when it is full.
+//! Counts the memory of the metric series that clients have pushed, by user and by client id, and
+//! chooses the client instance that loses its series when the limit is exceeded.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -27,6 +28,7 @@ pub(super) struct SeriesMemory {
     bytes: usize,
     users: Sums<(), User>,
     client_ids: Sums<User, ClientId>,
+    /// The instances that have series, ordered by the time at which they began.
     instances: BTreeMap<(User, ClientId), BTreeSet<(Instant, Uuid)>>,
 }
 
@@ -77,7 +79,8 @@ impl SeriesMemory {
     }
 }
 
-/// The sums above zero of the keys in each group.
+/// A sum of bytes for each key `K` in each group `G`, indexed so that the largest sum of a group is
+/// found without a scan. Sums of zero are not stored.
 #[derive(Default)]
 struct Sums<G, K> {
     by_key: BTreeMap<(G, K), usize>,

@@ -53,12 +53,13 @@ const DECOMPRESSED_FACTOR: usize = 4;
 /// The clients of a broker that take part in telemetry.
 pub struct ClientMetrics {
     metadata: watch::Receiver<PublishedImage>,
-    /// Whether scrapes read the series. If not, nothing of a client outlasts its request.
+    /// Whether this node serves metrics. If not, no state of a client is kept after its request.
     is_scraped: bool,
     push_bytes_max: usize,
     instances: Mutex<Instances>,
     unknown_subscriptions: AtomicU64,
     dropped_values: AtomicU64,
+    /// Limits how many large pushes are decoded on blocking threads at once.
     decoders: Arc<Semaphore>,
     log_limit: LogLimit,
 }
@@ -180,6 +181,8 @@ impl ClientMetrics {
         let bytes_max = self.push_bytes_max.saturating_mul(DECOMPRESSED_FACTOR);
         if payload.bytes.len() <= INLINE_BYTES_MAX {
             match payload.decode(subscription, bytes_max.min(INLINE_DECOMPRESSED_BYTES_MAX)) {
+                // Only the limit for inline decoding was exceeded, so a blocking thread tries
+                // again.
                 Err(PayloadError::TooLarge(INLINE_DECOMPRESSED_BYTES_MAX)) => {}
                 decoded => return Ok(decoded),
             }
@@ -194,7 +197,8 @@ impl ClientMetrics {
         decoding.await.map_err(|_| ErrorCode::InvalidRecord)
     }
 
-    /// Applies a request to the instances, and ends those of its connection with that connection.
+    /// Runs `request` on the locked instances. For the first request of a connection, it also
+    /// spawns a task that removes the connection's instances when the connection closes.
     fn handle<T>(
         self: &Arc<Self>,
         origin: &Origin<'_>,

@@ -146,6 +146,7 @@ impl Payload {
         subscription: &ClientSubscription,
         bytes_max: usize,
     ) -> Result<PushedSeries, PayloadError> {
+        // The memory that a push may cause is proportional to the bytes that the client has sent.
         let paid_bytes = self.bytes.len().saturating_mul(EXPANSION_MAX);
         let mut selection = Selection::default();
         for resource in otlp::resources(self.decompress(paid_bytes.min(bytes_max))?) {
@@ -312,6 +313,7 @@ fn add_labels(
     Ok(Some(labels))
 }
 
+/// Converts a metric name into a Prometheus name; `None` if it is empty or too long.
 fn series_name(metric: &[u8], kind: MetricKind) -> Option<String> {
     let short = metric.strip_prefix(STANDARD_PREFIX).unwrap_or(metric);
     if short.is_empty() || metric.len() > NAME_BYTES_MAX {
@@ -325,7 +327,8 @@ fn series_name(metric: &[u8], kind: MetricKind) -> Option<String> {
     })
 }
 
-/// A name that cannot be used gets the prefix with which Prometheus itself resolves conflicts.
+/// Converts an attribute key into a label name. A name that is reserved or does not begin with a
+/// letter gets `exported_`, the prefix with which Prometheus itself resolves conflicts.
 fn label_name(key: &[u8]) -> String {
     let name = identifier(key);
     let mut reserved = CLIENT_LABELS.iter().chain(&PROMETHEUS_LABELS);

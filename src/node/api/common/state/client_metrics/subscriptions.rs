@@ -21,9 +21,11 @@ const LOGGER: &str = "barnabas::api::state::client_metrics::subscriptions";
 const INTERVAL_MS_MAX: i32 = 300_000;
 /// The prefix that stands for all metrics.
 const ALL_METRICS: &str = "*";
-/// A longer property of a client matches no pattern, because patterns run under a lock of the node.
+/// A longer property of a client matches no pattern. This bounds the time of a match, which runs
+/// under the lock of all client instances.
 const PROPERTY_BYTES_MAX: usize = 1024;
-/// The software of Confluent on top of librdkafka. Other bindings have "rdkafka" in their names.
+/// The software names of Confluent's clients that wrap librdkafka. Other wrappers of it have
+/// "rdkafka" in their names.
 const CONFLUENT_BINDINGS: [&str; 4] = [
     "confluent-kafka-dotnet",
     "confluent-kafka-go",
@@ -74,7 +76,8 @@ impl Client {
     }
 }
 
-/// The part of a client's property that is stored. A cut text is still too long for any pattern.
+/// Shortens a client's property for storage. A shortened text is still longer than
+/// `PROPERTY_BYTES_MAX`, so it matches no pattern, just like the original.
 pub fn cut_property(text: &str) -> &str {
     &text[..text.ceil_char_boundary(PROPERTY_BYTES_MAX + 1)]
 }
@@ -104,7 +107,9 @@ impl ClientSubscription {
 pub(super) struct Subscriptions {
     /// The options of all resources when the subscriptions were last read.
     configs: Configs,
+    /// The name and the options of each subscription, for detecting a change.
     options: Vec<(String, Arc<DynamicOptions>)>,
+    /// The subscriptions whose options and patterns are valid.
     usable: Vec<Subscription>,
     version: u64,
 }
@@ -155,6 +160,8 @@ impl Subscriptions {
         self.version
     }
 
+    /// Combines the subscriptions that select a client: all their metrics, at the shortest
+    /// interval.
     pub(super) fn of_client(&self, client: &Client) -> ClientSubscription {
         let mut metrics = Vec::new();
         let mut interval_ms = INTERVAL_MS_MAX;

@@ -55,6 +55,7 @@ impl FetchSessionCache {
             };
             session.partitions.extend(session.parked.take(*rank));
             if let Some(cached) = session.partitions.get_mut(rank) {
+                // With -1, `must_send` finds that the high watermark has changed.
                 cached.high_watermark = -1;
             }
         }

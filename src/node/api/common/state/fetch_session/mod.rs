@@ -5,6 +5,9 @@
 //! they are read. `max.incremental.fetch.session.cache.slots` limits the number of sessions. A
 //! session is evicted only when another needs its slot (org.apache.kafka.server.FetchSession,
 //! FetchManager) or its memory. A client that gets no session lists its partitions in each request.
+//!
+//! The rank of a partition is its position in the reading order. A parked partition is one that
+//! requests skip until it changes (see `parked.rs`).
 
 mod contents;
 pub mod parked;
@@ -46,7 +49,8 @@ const FINAL_EPOCH: i32 = -1;
 
 pub struct FetchSessionCache {
     sessions_max: usize,
-    /// The partitions of all consumers, and those of all followers. One user's consumers get half.
+    /// The most partitions in all sessions of consumers together, and separately in those of
+    /// followers. The consumers of one user may take half of it.
     partitions_max: usize,
     sessions: Box<ReadMostly<HashMap<i32, CachedSession>>>,
 }
@@ -101,6 +105,7 @@ pub struct FetchSession {
     id: i32,
     epoch: i32,
     uses_topic_ids: bool,
+    /// The rank of every partition, parked or not. It is the key in `partitions` and `parked`.
     ranks: FastMap<RequestedKey, u64>,
     /// The partitions in reading order; one that returned records moves to the end.
     partitions: BTreeMap<u64, CachedPartition>,
@@ -150,7 +155,8 @@ impl SessionUse {
         matches!(self, Self::Existing { .. })
     }
 
-    /// Reports changes of the partitions that the request skips; `None` if it reads all.
+    /// Returns the handle on which a request can wait for a change of a parked partition; `None` if
+    /// no partition is parked.
     pub fn parked_activity(&self) -> Option<Arc<SessionActivity>> {
         match self {
             Self::Existing { session, .. } => session.lock().parked.activity(),
@@ -176,8 +182,9 @@ impl SessionUse {
         })
     }
 
-    /// Returns the skipped partitions that have changed, which the request must read too, each with the
-    /// log start offset that the client has. `None` if the changes belong to a newer request.
+    /// Unparks the partitions that have changed, which the waiting request must now read too.
+    /// Returns them and the log start offsets that the client last got for them; `None` without an
+    /// existing session, or if the session has a newer request.
     pub fn unpark_changed(&self) -> Option<(Vec<RequestedPartition>, Vec<i64>)> {
         let Self::Existing { session, epoch } = self else {
             return None;
@@ -262,7 +269,8 @@ impl FetchSessionCache {
         sessions.get(&id).map(|slot| slot.session.clone())
     }
 
-    /// Returns false if the session has grown beyond the memory of the cache.
+    /// Stores the time of a session's use and its number of partitions. Returns false if the
+    /// session has grown beyond the memory of the cache.
     fn record_session_use(&self, id: i32, size: usize, now: Instant) -> bool {
         let cache = self.sessions.read();
         cache.get(&id).is_none_or(|slot| {
@@ -271,6 +279,7 @@ impl FetchSessionCache {
         })
     }
 
+    /// Whether `more` further partitions in a session of `user` stay within `partitions_max`.
     fn has_room(
         &self,
         cache: &HashMap<i32, CachedSession>,
@@ -395,6 +404,8 @@ impl FetchSession {
         self.epoch == next_epoch(epoch)
     }
 
+    /// Applies an incremental request: adds or updates the partitions that it lists, which unparks
+    /// them, and removes those that it forgets.
     fn update_partitions(
         &mut self,
         requested: &[RequestedPartition],
@@ -421,6 +432,7 @@ impl FetchSession {
         }
     }
 
+    /// Adds a partition at the end of the reading order, with a new rank.
     fn append(&mut self, mut partition: CachedPartition) {
         let rank = self.next_rank;
         partition.requested.rank = rank;

@@ -30,7 +30,7 @@ pub struct ReadConditions {
     pub may_be_redirected: bool,
 }
 
-/// Partitions by their rank in the session.
+/// The parked partitions of a session, by their rank, which is their position in the reading order.
 #[derive(Debug)]
 pub(super) struct Parked<T> {
     partitions: BTreeMap<u64, (T, Parking)>,
@@ -81,8 +81,9 @@ impl<T> Parked<T> {
         changed.filter_map(|rank| self.take(rank)).collect()
     }
 
-    /// Takes the partitions that a new request must read. It counts as a fetch of the others, so the
-    /// partitions that it lists or forgets must have been taken.
+    /// Removes and returns the parked partitions that a new request must read: those that have
+    /// changed, or all if the conditions differ. The request is recorded as a fetch of those that
+    /// stay parked, so the caller must first take out the partitions that it lists or forgets.
     pub(super) fn begin_request(
         &mut self,
         conditions: ReadConditions,
