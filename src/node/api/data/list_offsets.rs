@@ -95,6 +95,7 @@ pub(crate) async fn list_offsets(
         (CONSUMER_REPLICA_ID, _) => Err(ErrorCode::InvalidRequest),
         (_, _) => Ok(FetchIsolation::LogEnd),
     };
+    // How often the request lists each partition. A count becomes 0 once its error is reported.
     let mut times: HashMap<(&str, i32), usize> = HashMap::new();
     for topic in &request.topics {
         for partition in &topic.partitions {
@@ -185,14 +186,18 @@ fn remote_deadline(ctx: &RequestContext, timeout_ms: i32) -> Instant {
     clock::now() + Duration::from_millis(timeout_ms.unsigned_abs().min(u32::MAX.into()))
 }
 
-/// What one request may still spend on the timestamps that another broker needs for its lags.
+/// Limits the lookups of record timestamps in one request. Another broker asks for them in the
+/// tagged field `RECORD_TIMESTAMPS`, to compute the lag of consumers in time.
 struct TimestampBudget {
+    /// The number of offsets that may still be looked up.
     lookups: usize,
     /// Set at the first lookup.
     deadline: Option<Instant>,
 }
 
 impl TimestampBudget {
+    /// Returns the encoded timestamps for the offsets in a partition's tagged field. The result is
+    /// empty unless the sender has ClusterAction and this broker hosts the partition.
     async fn look_up(
         &mut self,
         ctx: &RequestContext,
@@ -215,6 +220,7 @@ impl TimestampBudget {
     }
 }
 
+/// Looks up the offset for one partition. `deadline` limits the wait for remote storage.
 async fn find_offset(
     ctx: &RequestContext,
     topic: &str,
@@ -275,7 +281,8 @@ fn with_epoch(partition: &Partition, offset: i64) -> FoundOffset {
     }
 }
 
-/// The last offset that is in remote storage, or the first one that is not.
+/// Returns the last offset in remote storage for `LATEST_TIERED_TIMESTAMP`, and otherwise the first
+/// offset that is not uploaded yet, if that is below `upper`.
 async fn find_end_of_copies(
     partition: &Arc<Partition>,
     timestamp: i64,
@@ -298,6 +305,8 @@ async fn find_end_of_copies(
     Ok(offset.map_or(NO_OFFSET, |it| with_epoch(partition, it)))
 }
 
+/// Finds the first record at or after `timestamp`, or the one with the highest timestamp. `upper`
+/// is the offset up to which the client may read.
 async fn find_offset_by_time(
     partition: &Arc<Partition>,
     timestamp: i64,

@@ -98,7 +98,7 @@ pub(crate) async fn metadata(
     let mut listing = Listing::new(&ctx);
     let topics: Vec<_> = match requested_topics(&request, ctx.version)? {
         RequestedTopics::All => {
-            // Even the list of all topics is too much for each request of a waiting crowd.
+            // Reserve first: with many waiting requests, even their lists of topics are too large.
             let sizes = ctx.image().topics.iter().map(|it| usual_bytes(&Ok(it)));
             let bytes = sizes.sum();
             listing.expect(bytes).await;
@@ -131,7 +131,7 @@ pub(crate) async fn metadata(
     for found in topics {
         let bytes = usual_bytes(&found);
         let mut topic = found.map_or_else(|refused| *refused, |it| topic_response(&ctx, it));
-        // A name that the client may see has its operations, even if no topic has it.
+        // A name that the client may describe gets its operations, even if no such topic exists.
         let is_refused = topic.error_code == ErrorCode::TopicAuthorizationFailed.code();
         let requested =
             request.include_topic_authorized_operations && topic.name.is_some() && !is_refused;
@@ -163,15 +163,17 @@ pub(crate) async fn metadata(
 /// A topic to describe, or the entry with its error.
 type FoundTopic<'a> = Result<&'a Topic, Box<MetadataResponseTopic>>;
 
-/// The size of its encoding with three replicas.
+/// Estimates the encoded size of a topic's entry: 32 bytes, its name, and 42 bytes for each
+/// partition, which assumes three replicas.
 fn usual_bytes(found: &FoundTopic<'_>) -> usize {
     32 + found
         .as_ref()
         .map_or(0, |it| it.name.len() + 42 * it.partitions.len())
 }
 
-/// Gives `ctx` the metadata after the fencing of a leader that was just lost. If that needs a wait,
-/// returns the brokers that the response would have had without it.
+/// If this broker has just lost contact with a leader, waits until the controller has fenced that
+/// broker, and gives `ctx` the metadata with the new leaders. Returns the brokers that were alive
+/// before the wait, or an empty list if there was no wait.
 async fn wait_for_expected_election(ctx: &mut RequestContext) -> Vec<MetadataResponseBroker> {
     let now = clock::now();
     let expected = ctx.broker.replicas.lost_leader.expected_fencing(now);
@@ -326,6 +328,8 @@ fn leader_or_error(ctx: &RequestContext, partition: &Partition) -> (ErrorCode, B
     }
 }
 
+/// Lists the alive brokers, and records for the reachability hints that the client has got the
+/// address of this node.
 fn alive_brokers(ctx: &RequestContext) -> Vec<MetadataResponseBroker> {
     let rack_known = ctx.version >= 1;
     let addresses = ctx.alive_addresses().into_iter().map(|node: NodeAddress| {
@@ -440,6 +444,7 @@ fn page_start(request: &DescribeTopicPartitionsRequest) -> Result<Option<(&str, 
     Ok(Some((cursor.topic_name.as_str(), cursor.partition_index)))
 }
 
+/// The sorted names of the requested topics, or of all visible ones, from the topic `start` on.
 fn page_names(
     ctx: &RequestContext,
     request: &DescribeTopicPartitionsRequest,

@@ -2,7 +2,7 @@
 //! FetchSnapshot, versions 0-1, for observers and for voters that run Apache Kafka; the messages of
 //! other voters.
 //!
-//! - Fetch: the log is named by its topic id, which needs v13 · v16 the leader's address · v17 the
+//! - Fetch: the log is named by its topic id, which needs v13 · v17 the leader's address and the
 //!   broker's directory id (KIP-853) · v18 the broker's high watermark (KIP-1166)
 //! - FetchSnapshot: v1 the leader's address and the broker's directory id
 
@@ -63,6 +63,7 @@ pub(crate) async fn fetch(
     check_sender(&ctx, request.cluster_id.as_ref())?;
     let topic = only(&request.topics)?;
     let wanted = only(&topic.partitions)?;
+    // `Uuid::ONE` is the fixed topic id of the metadata log.
     if Uuid::from(topic.topic_id) != Uuid::ONE || wanted.partition != 0 {
         return Err(ErrorCode::InvalidRequest.into());
     }
@@ -95,6 +96,8 @@ pub(crate) async fn fetch(
         .into())
 }
 
+/// Serves a fetch of the metadata log. An observer that has all committed records waits up to
+/// `max_wait_ms` for more, and is read only after that wait.
 async fn read_log(
     ctx: &ControllerContext,
     request: &FetchRequest,
@@ -170,7 +173,8 @@ async fn read_log_for_voter(
             quorum.log_start_offset(),
         ))
     };
-    // The high watermark of a new leader may be below that of the voter, which would end Kafka.
+    // The high watermark of a new leader may be below that of the voter, and a Kafka voter exits
+    // when it gets a lower one. So it is sent only once this leader is active.
     let is_active = || check_leader(ctx, epoch).is_ok();
     let (mut fetched, mut log_start_offset) = read_from_disk(ctx, read).await?;
     if matches!(&fetched, Some(FetchedLog::Records(records)) if records.is_empty()) {
@@ -334,6 +338,7 @@ fn check_elected(ctx: &ControllerContext, epoch: i32) -> Result<(), ErrorCode> {
     }
 }
 
+/// Fails unless this node is the active leader of the quorum in `epoch`.
 fn check_leader(ctx: &ControllerContext, epoch: i32) -> Result<(), ErrorCode> {
     let leadership = *ctx.node.quorum.leadership().borrow();
     match epoch.cmp(&leadership.epoch.0) {
@@ -353,8 +358,9 @@ struct CurrentLeader {
     address: Option<(StrBytes, u16)>,
 }
 
-/// A node that has `served` a request of an epoch names itself, also before its first commit and
-/// after its resignation: Apache Kafka exits if a response has records but no leader.
+/// Returns the leader to put into a response. `served` is the epoch of the request, if it has
+/// succeeded. This node then names itself, even before its first commit or after its resignation,
+/// because Apache Kafka exits if a response has records but no leader.
 fn current_leader(ctx: &ControllerContext, served: Option<i32>) -> CurrentLeader {
     let quorum = &ctx.node.quorum;
     let this_node = ctx.node.node_id;

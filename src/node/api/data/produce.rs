@@ -47,8 +47,8 @@ fn allows_zstd(version: i16) -> bool {
 /// another broker first, and would pause for `retry.backoff.ms` after a refusal.
 const ELECTION_WAIT_MAX: Duration = Duration::from_millis(25);
 
-/// How long a connection is not held again after a wait in vain, so that the waits of pipelined
-/// requests do not add up.
+/// After a wait for an election has timed out, the requests of that connection do not wait again
+/// for this long, so that the waits of pipelined requests do not add up.
 const ELECTION_WAIT_PAUSE: Duration = Duration::from_secs(1);
 
 /// The client id that allows Kafka's own tools to write to internal topics (AdminUtils).
@@ -124,6 +124,7 @@ pub fn record_refusal(ctx: &RequestContext, request: &ProduceRequest, code: Erro
     }
 }
 
+/// Records the result of a batch in the connection's list of refused batches (`produce_order.rs`).
 fn record_result(
     ctx: &RequestContext,
     topic: &TopicProduceData,
@@ -272,6 +273,8 @@ async fn verify_batches(
     Ok(keys.into_iter().zip(results).collect())
 }
 
+/// The refusal for a batch whose verification has failed with `code`. Errors that the producer
+/// would not retry, although it should, become NOT_ENOUGH_REPLICAS.
 fn unverified(transaction: &WritingTransaction<'_>, code: ErrorCode) -> Refusal {
     if transaction.needs_retriable_code(code) {
         let text = "Unable to verify the partition has been added to the transaction.";
@@ -287,6 +290,8 @@ fn unverified(transaction: &WritingTransaction<'_>, code: ErrorCode) -> Refusal 
     }
 }
 
+/// Checks the batch for one partition and appends it to the leader's log. It does not wait for
+/// replication.
 async fn append_batch(
     ctx: &RequestContext,
     request: &ProduceRequest,
@@ -305,6 +310,7 @@ async fn append_batch(
     check_batch(ctx, request.acks, &found.name, &header)?;
     let replicas = &ctx.broker.replicas;
     let partition = replicas.hosted_partition(found.id, data.index)?;
+    // Produce has no leader epoch, hence -1. The role is checked again after each wait below.
     let mut role = partition.check_leader(-1);
     if role.is_err() {
         Box::pin(wait_for_election(ctx, &partition, received)).await;
@@ -339,7 +345,8 @@ async fn append_batch(
     })
 }
 
-/// A partition remembers each producer id for a day, also one that a client has invented.
+/// Refuses the first batch of a new producer if memory is too short for it. A partition keeps the
+/// state of each producer id for a day, even of one that a client has invented.
 async fn admit_producer(
     ctx: &RequestContext,
     partition: &Arc<Partition>,
@@ -353,6 +360,7 @@ async fn admit_producer(
     Ok(())
 }
 
+/// Waits briefly for this replica to become the leader; see `ELECTION_WAIT_MAX`.
 async fn wait_for_election(ctx: &RequestContext, partition: &Partition, received: Instant) {
     let waits = &ctx.session.election_waits;
     let deadline = received + ELECTION_WAIT_MAX;
@@ -382,8 +390,9 @@ fn find_writable_topic<'a>(
     found
 }
 
-/// A broker needs no ACL for a dead-letter topic that it leads, and so none for another leader. The
-/// client id only spares other producers the lookups.
+/// Whether another broker is writing to a dead-letter topic. A broker needs no ACL for such a topic
+/// if it leads the partition itself, so it needs none at another leader either. The client id
+/// grants nothing; it is checked first to spare other producers the lookups.
 fn is_dead_letter_of_broker(ctx: &RequestContext, topic: &str) -> bool {
     let accepts = || {
         ctx.image()
@@ -411,6 +420,7 @@ fn find_topic<'a>(
     found.map(|topic| &**topic)
 }
 
+/// Refuses zstd in old versions, an invalid `acks`, and writes to the topics of coordinators.
 pub(super) fn check_batch(
     ctx: &RequestContext,
     acks: i16,

@@ -1,5 +1,7 @@
-//! Applies the memory of a connection for refused batches to its Produce requests. Until the first
-//! refusal, that costs one load for each batch. `protocol/refused_batches.rs` has the rule.
+//! Keeps a producer's batch from overtaking an earlier one that was refused. Each connection
+//! remembers its refused batches, and this file checks and updates that list for Produce requests.
+//! Until the first refusal, the cost is one memory load for each batch.
+//! `protocol/refused_batches.rs` has the rule.
 
 use std::sync::Arc;
 
@@ -73,12 +75,15 @@ pub(super) fn record(
     }
 }
 
+/// Locks the connection's refused batches; `None` if there are none.
 fn open_refusals(ctx: &RequestContext) -> Option<MutexGuard<'_, RefusedBatches>> {
     let mut refused = ctx.session.refused_batches.get()?.lock();
     refused.has_any(clock::now).then_some(refused)
 }
 
-/// A known topic goes by its name, since a client may change between names and ids.
+/// Returns the key under which the refusals of this producer and partition are stored. A client may
+/// switch between topic names and ids, so a known topic is keyed by its name, and an entry under
+/// its id is renamed.
 fn stream_of(
     refused: &mut RefusedBatches,
     topic: Result<&Topic, RequestedTopic<'_>>,

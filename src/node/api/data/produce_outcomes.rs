@@ -50,6 +50,7 @@ pub(super) struct PartitionFailure {
     log_start_offset: i64,
     /// Whether the batch was refused only because an earlier one has to come first.
     is_behind_refusal: bool,
+    /// The size of a batch that was too large and the limit, which the console shows.
     oversize: Option<Box<Oversize>>,
 }
 
@@ -62,7 +63,7 @@ impl PartitionFailure {
     }
 }
 
-/// The error code of a batch, unless that is merely the repeated one of an earlier batch.
+/// The error code of a batch; `None` if it was refused only because an earlier batch was.
 pub(super) fn own_result(outcome: &Result<AppendedBatch, PartitionFailure>) -> Option<ErrorCode> {
     match outcome {
         Ok(_) => Some(ErrorCode::None),
@@ -278,6 +279,7 @@ fn count_traffic(
     }
 }
 
+/// An appended batch whose replication or flush the response waits for.
 struct PendingCommit {
     partition: Arc<Partition>,
     end_offset: i64,

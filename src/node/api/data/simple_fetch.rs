@@ -1,4 +1,5 @@
-//! A consumer without a session reads records of one partition that this node leads.
+//! The fast path of Fetch: a consumer without a session reads records of one partition that this
+//! node leads.
 //!
 //! Such a request is executed where it lies in the read buffer. A request that needs anything else,
 //! such as a wait, the disk, aborted transactions or an error, is left to `fetch`. Until that is
@@ -30,7 +31,7 @@ pub fn fetch_immediately(
     let (topic, partition) =
         find_permitted_partition(ctx, Operation::Read, request.topic, request.partition)?;
     let (offsets, slice) = find_records(ctx, request, &partition)?;
-    // This only logs the decision, which the metadata of `ctx` keeps from changing.
+    // The permission was checked above against the same metadata. This call only logs it.
     ctx.may(Operation::Read, Resource::Topic(&topic.name));
     if began.is_some() {
         traffic::count_read(&partition, slice.len, 0, false);
@@ -61,6 +62,7 @@ pub fn fetch_immediately(
     Some(SIZE_LEN + request.size)
 }
 
+/// Locates enough records for the request without waiting; `None` if it needs the full handler.
 fn find_records(
     ctx: &RequestContext,
     request: &SimpleFetch<'_>,

@@ -21,7 +21,8 @@ use barnabas_protocol::simple_fields::RequestedTopic;
 use barnabas_protocol::simple_produce::{PRODUCE_KEY, ProduceTarget, SimpleProduce};
 use barnabas_security::acl::{Operation, Resource};
 
-/// Executes some of the leading `requests`, and returns the bytes of their frames.
+/// Executes as many of the leading `requests` as the fast path can, and passes their responses to
+/// `replies`. Returns the size of their frames; `None` if the first request needs the full handler.
 pub fn produce_immediately<'a>(
     ctx: &RequestContext,
     target: &ProduceTarget<'_>,
@@ -56,7 +57,7 @@ pub fn produce_immediately<'a>(
     let mut executed = 0;
     for (request, result) in taken.iter().zip(appends.results) {
         if logs_access {
-            // This only logs the decision, which the metadata of `ctx` keeps from changing.
+            // The permission was checked above against the same metadata. This call only logs it.
             ctx.may(Operation::Write, Resource::Topic(&topic.name));
         }
         let facts = RequestFacts {

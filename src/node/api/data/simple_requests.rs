@@ -1,4 +1,4 @@
-//! What the simple forms of Produce and Fetch have in common.
+//! What the fast paths of Produce and Fetch have in common.
 
 use std::sync::Arc;
 

@@ -16,6 +16,8 @@
 //!   the new leader (KIP-951) · v17 directory ids (KIP-853) · v18 a follower's high watermark
 //!   (KIP-1166)
 //!
+//! A parked partition is one that the requests of a fetch session skip until it changes.
+//!
 //! Its parts:
 //! - `version`: what each version carries.
 //! - `client`: consumers and followers.
@@ -60,13 +62,16 @@ use barnabas_protocol::fetch::FetchResponseFrame;
 use barnabas_replica::partition::wait_list::{WaitList, WaitRegistration};
 use barnabas_security::acl::{Operation, Resource};
 
-/// Each change makes a waiting request read its partitions again. After a failover, thousands change
-/// one by one, and a follower's next request is the cheaper way to skip them again.
+/// A follower's waiting request is answered once it has more partitions than this. Each change
+/// makes the request read all its partitions again, and after a failover thousands change one by
+/// one. A response lets the session park them again, which is cheaper.
 const REREAD_PARTITIONS_MAX: usize = 64;
 
-/// A waiting request keeps each partition, and an entry in its list of waiters.
+/// The memory that a waiting request keeps for each partition: the partition itself, and an entry
+/// in that partition's list of waiters.
 const WAITING_PARTITION_BYTES: usize = size_of::<ResolvedPartition>() + 64;
-/// The longest wait while others wait for memory. It is the default of clients, which thus never spin.
+/// The longest wait of a fetch while other requests wait for memory. It equals the clients' default
+/// of `fetch.max.wait.ms`, so the early response does not make them spin.
 const WAIT_IN_SHORTAGE_MS: u16 = 500;
 
 impl Refuse<DataApis> for FetchRequest {
@@ -125,7 +130,8 @@ pub(crate) async fn fetch(
     let by_id = carries_topic_ids(ctx.version);
     let requested = partitions::requested_partitions(&ctx, &request);
     let sessions = &ctx.broker.fetch_sessions;
-    // A session counts its memory by the lengths that the names of topics can have.
+    // The memory estimate of a session assumes valid topic names, so a longer name ends the
+    // session.
     if request
         .topics
         .iter()
@@ -179,6 +185,8 @@ pub(crate) async fn fetch(
     })
 }
 
+/// Collects the properties of a request on which an empty read depends. If they differ from those
+/// of the session's previous request, the parked partitions are read again.
 fn read_conditions(
     ctx: &RequestContext,
     request: &FetchRequest,
@@ -209,6 +217,9 @@ fn is_from_broker(ctx: &RequestContext, request: &FetchRequest) -> bool {
 }
 
 impl PendingFetch {
+    /// Reads all partitions once. `received` is given only for the first read, which records the
+    /// positions of a follower. If the only records are still being downloaded from remote storage,
+    /// this also extends the wait by setting `download_wait_ms`.
     async fn read(&mut self, received: Option<Instant>) -> Vec<PartitionResult> {
         self.throttle = LeaderThrottle::default();
         let space = ResponseSpace::new(self.limits, &mut self.throttle, &self.ctx);
@@ -232,6 +243,9 @@ impl PendingFetch {
 
     /// Reads again whenever a partition changes, until there are enough bytes or the time is over.
     /// A follower also gets a new log start offset at once, because DeleteRecords waits for it.
+    ///
+    /// `log_starts` is the `sum_of_log_starts` of the first read, and `changes_before_read` is the
+    /// result of `count_changes` from just before that read.
     async fn wait_for_records(
         mut self,
         arrival: Instant,
@@ -241,6 +255,7 @@ impl PendingFetch {
         let waker = Arc::new(Notify::new());
         let mut registrations: Vec<_> = self.register(&self.partitions, &waker).collect();
         let parked = self.session_use.parked_activity();
+        // Whether the next read is the last one, whatever it finds.
         let mut late = false;
         let mut must_read = self.count_changes() != changes_before_read;
         loop {
@@ -280,7 +295,7 @@ impl PendingFetch {
         }
     }
 
-    /// Has `waker` notified of the changes of these partitions that concern the client.
+    /// Registers `waker` for those changes of the partitions that concern the client.
     fn register(
         &self,
         partitions: &[ResolvedPartition],
@@ -289,11 +304,16 @@ impl PendingFetch {
         self.wait_lists(partitions).map(|list| list.register(waker))
     }
 
+    /// Sums the change counters of the partitions. Two different sums show that a partition has
+    /// changed in between, such as after the first read but before the waker was registered.
     fn count_changes(&self) -> usize {
         self.wait_lists(&self.partitions)
             .fold(0, |sum, list| sum.wrapping_add(list.changes()))
     }
 
+    /// The wait lists for the changes that concern the client. A follower waits for the log end,
+    /// and also for the high watermark if it serves consumers. A consumer waits only for the
+    /// latter.
     fn wait_lists<'a>(
         &self,
         partitions: &'a [ResolvedPartition],
@@ -310,9 +330,9 @@ impl PendingFetch {
         waiting.chain(for_commits.map(|replica| replica.waiters()))
     }
 
-    /// Adds the skipped partitions that have changed to those that the request reads and waits for.
-    /// Returns false if the wait ends: a replica is gone, the session has a newer request, or a
-    /// follower's request has many partitions.
+    /// Adds the parked partitions that have changed to those that the request reads and waits for.
+    /// Returns false if the wait must end: a replica is gone, the session has a newer request, or a
+    /// follower's request now has more than `REREAD_PARTITIONS_MAX` partitions.
     fn add_changed(
         &mut self,
         waker: &Arc<Notify>,
@@ -356,6 +376,8 @@ impl PendingFetch {
         self.session_use.has_unsent_high_watermark(read)
     }
 
+    /// Builds the response, and counts its records for quotas and metrics. A client that is over
+    /// its quota gets an empty response with a throttle time instead.
     fn into_response(self, results: Vec<PartitionResult>) -> FetchResponseFrame {
         let ctx = &self.ctx;
         let session_use = &self.session_use;
@@ -383,7 +405,7 @@ impl PendingFetch {
     }
 }
 
-/// A number that changes with any log start offset, since those of a leader only rise.
+/// Returns a sum that changes whenever any log start offset does, since on a leader they only rise.
 fn sum_of_log_starts(results: &[PartitionResult]) -> i64 {
     let starts = results.iter().map(|outcome| outcome.data.log_start_offset);
     starts.fold(0, i64::wrapping_add)

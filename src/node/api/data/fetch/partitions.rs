@@ -205,7 +205,8 @@ fn may_fetch(ctx: &RequestContext, client: FetchClient, requested: &RequestedPar
     name.is_none_or(|name| ctx.may(Operation::Read, Resource::Topic(name)))
 }
 
-/// `topic` keeps the last result, since the partitions of a topic mostly follow each other.
+/// Finds this node's replica of a partition. `topic` caches the topic of the previous call, since
+/// the partitions of a topic mostly follow each other.
 fn find_replica<'a>(
     ctx: &'a RequestContext,
     requested: &RequestedPartition,

@@ -12,6 +12,7 @@ use barnabas_replica::partition::Partition;
 
 /// What follows from the rack in a fetch request.
 pub(super) struct ClientRack {
+    /// Whether the request names a rack at all.
     pub(super) is_named: bool,
     /// The unfenced brokers of the rack that have the client's listener. The list is empty without a
     /// selector, and in the rack of this broker.

@@ -44,7 +44,8 @@ impl PartitionResult {
         self.records.as_ref().map_or(0, |slice| slice.len)
     }
 
-    /// Whether the result has the empty batch of [`cleared::gap_before`].
+    /// Whether the result holds the empty batch that moves a consumer past the records which a
+    /// reset of `barnabas dev` has deleted. Real records are in `self.records`, not in `data`.
     pub(super) fn has_gap(&self) -> bool {
         self.data.records.as_ref().is_some_and(|it| !it.is_empty())
     }
@@ -126,6 +127,7 @@ impl PartitionResult {
 /// What the size limit and the replication quota leave for the remaining partitions of a response.
 pub(super) struct ResponseSpace<'a> {
     bytes_left: i32,
+    /// True until a partition has returned records. The first batch is sent even beyond the limit.
     must_return_a_batch: bool,
     throttle: &'a mut LeaderThrottle,
     ctx: &'a RequestContext,
@@ -219,6 +221,8 @@ async fn read_partition(
     }
 }
 
+/// Reads one partition from this replica's log, in the leader epoch `epoch`. The first read of a
+/// follower's request, for which `received` is set, also records the follower's position.
 async fn read_log(
     requested: &RequestedPartition,
     partition: &Arc<Partition>,
@@ -268,7 +272,8 @@ async fn read_log(
             Ok((LookupResult::Empty, Vec::new()))
         }
         Err(fault @ PartitionFault::Remote(_)) => {
-            // A consumer repeats its request without a pause, so the error waits like no records.
+            // A consumer would repeat its request without a pause, so this error does not end the
+            // wait.
             let mut failed = PartitionResult::error(requested.key.index, partition_error(fault));
             failed.must_respond = false;
             return Ok(failed);
@@ -277,7 +282,7 @@ async fn read_log(
     };
     let (located, aborted) = found.map_err(partition_error)?;
     match located {
-        // A reset has overtaken this read.
+        // A reset of `barnabas dev` has deleted the records during this read.
         LookupResult::OutOfRange
             if want.offset < first_offset(space.ctx, reader, partition, position) =>
         {
@@ -316,6 +321,8 @@ async fn read_log(
     }
 }
 
+/// The offset at which the read starts: the fetch offset, unless a consumer asks for records that a
+/// reset of `barnabas dev` has deleted.
 fn first_offset(
     ctx: &RequestContext,
     reader: FetchClient,
@@ -346,6 +353,7 @@ async fn find_records(
         LookupResult::Slice(slice) if needs_aborted => {
             partition.aborted_transactions(range.offset, slice).await
         }
+        // This error makes the match below look the records up in remote storage.
         LookupResult::Remote if !client.is_follower() => Err(RemoteFault::Pending.into()),
         LookupResult::Slice(_)
         | LookupResult::TooLarge(_)

@@ -28,7 +28,7 @@ use barnabas_protocol::fetch::FetchResponseFrame;
 use barnabas_replica::partition::idle_reads::EmptyRead;
 use barnabas_security::acl::{Operation, Resource};
 
-/// The partitions of a consumer's session that this broker lacks or refuses.
+/// The most partitions in a consumer's session that this broker lacks or refuses.
 const REFUSED_PARTITIONS_MAX: usize = 200;
 
 /// Builds the response and updates the fetch session.
@@ -97,8 +97,10 @@ fn adapt_to_version(version: i16, data: &mut PartitionData) {
     }
 }
 
-/// Partitions that a client only claims must not take the memory of sessions. A follower may learn of
-/// many new partitions before their leader.
+/// Whether a fetch session may keep these partitions. A client must not fill the memory of sessions
+/// with invented partitions, so those without a replica are limited in number and in the length of
+/// their topic names. The number is not limited for a follower, which may learn of many new
+/// partitions before their leader does.
 fn may_keep_in_session(
     read: &[(ResolvedPartition, PartitionResult)],
     is_follower: impl Fn() -> bool,
@@ -135,7 +137,8 @@ fn open_session(
     )
 }
 
-/// Removes the partitions that have not changed since the session's last response. Returns the
+/// Removes from `read` the partitions that have not changed since the session's last response, and
+/// parks those without records, so that later requests skip them until they change. Returns the
 /// session id, or an error response if the client has already sent a newer request.
 fn continue_session(
     session: &Arc<Mutex<FetchSession>>,

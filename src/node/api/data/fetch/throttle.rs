@@ -38,6 +38,7 @@ impl LeaderThrottle {
         }
     }
 
+    /// Finds the records of a throttled partition, within what the quota grants to `peer`.
     async fn locate_throttled(
         &mut self,
         ctx: &RequestContext,
@@ -45,6 +46,7 @@ impl LeaderThrottle {
         partition: &Partition,
         range: ReadRange,
     ) -> Result<LookupResult, PartitionFault> {
+        // A follower for which commits wait is never held back, but its bytes are counted.
         if range.offset >= range.end_offset || partition.commits_wait_for(peer.broker) {
             let located = partition.locate_records(range).await?;
             self.transfer.in_sync += record_bytes(&located);
@@ -83,7 +85,8 @@ fn peer(ctx: &RequestContext, client: FetchClient, applies: impl Fn() -> bool) -
         return None;
     };
     applies().then(|| {
-        // Fetchers are named `broker-ID-fetcher-N`. A byte bounds the peers that names can create.
+        // Fetchers are named `broker-ID-fetcher-N`. Parsing N as a byte bounds the number of peers
+        // that invented names can create.
         let name = ctx.client_id.as_deref().unwrap_or_default();
         let number = name.rsplit('-').next().and_then(|it| it.parse::<u8>().ok());
         Peer {

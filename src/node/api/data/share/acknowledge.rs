@@ -91,10 +91,14 @@ pub(crate) async fn share_acknowledge(
 #[derive(Default)]
 pub(super) struct Applied(Vec<(PartitionId, Step)>);
 
+/// What has happened to the acknowledgements for one partition.
 enum Step {
     Refused(ErrorCode),
+    /// The request lists the partition without acknowledgements.
     Empty,
+    /// This broker has not loaded the share partition.
     NotLoaded,
+    /// They are applied in memory, and may not be stored by the share coordinator yet.
     Applied(Unconfirmed),
 }
 

@@ -31,6 +31,7 @@ pub(super) fn check_member<'a>(
 /// Checks partitions in the order of their topics, with one decision and log line for each topic.
 pub(super) struct PartitionChecks<'a> {
     ctx: &'a RequestContext,
+    /// The previous topic, with the result of its authorization.
     decided: Option<(TopicId, Result<(), ErrorCode>)>,
 }
 

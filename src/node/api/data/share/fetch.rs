@@ -33,8 +33,9 @@ use barnabas_share::loaded::LoadedPartition;
 use barnabas_share::partition::{AcquireMode, Demand};
 use barnabas_share::session::{FINAL_EPOCH, INITIAL_EPOCH, PartitionId, ShareSession};
 
-/// The most partitions of a session that the cluster does not have. They stay in it, since this
-/// broker may learn of a new topic later than its client. A session with more ends.
+/// The most partitions in a session that do not exist in this broker's metadata. They stay in the
+/// session, since this broker may learn of a new topic later than its client. A session with more
+/// of them is closed.
 const UNKNOWN_PARTITIONS_MAX: usize = 2000;
 
 /// The longest time for which a slow share coordinator delays the first records of a session.
@@ -47,7 +48,7 @@ impl Refuse<DataApis> for ShareFetchRequest {
         error_frame(refusal.code)
     }
 
-    /// Its session has the partitions.
+    /// A waiting request keeps nothing itself, since its partitions are stored in its session.
     fn kept_bytes(&self) -> Option<usize> {
         Some(0)
     }
@@ -138,7 +139,7 @@ pub(crate) async fn share_fetch(
     Ok(Reply::PendingInOrder(Box::pin(fetch.respond(applied))))
 }
 
-/// A renewal must ask for no records.
+/// Returns the acquire mode of a request. Refuses a renewal of locks that also asks for records.
 fn check_limits(request: &ShareFetchRequest) -> Result<AcquireMode, ErrorCode> {
     let limits = [
         request.max_bytes,
@@ -154,9 +155,11 @@ fn check_limits(request: &ShareFetchRequest) -> Result<AcquireMode, ErrorCode> {
     }
 }
 
+/// A ShareFetch request between the update of its session and its response.
 struct PendingFetch {
     ctx: RequestContext,
     session: Arc<ShareSession>,
+    /// Becomes true when the client has closed its side of the connection.
     has_left: watch::Receiver<bool>,
     demand: Demand,
     min_bytes: u64,
@@ -166,7 +169,8 @@ struct PendingFetch {
     lock_timeout_ms: i32,
     /// The share partitions from which records are acquired.
     partitions: Vec<Arc<LoadedPartition>>,
-    /// These channels close once the stored states of the new ones are compared with the loaded ones.
+    /// One channel for each partition that is new in the session. It closes once the loaded state
+    /// of the share partition has been compared with the stored one.
     checks: Vec<watch::Receiver<()>>,
     /// The partitions of the response.
     results: BTreeMap<PartitionId, (ShareFetchPartitionResponse, Option<FileSlice>)>,
@@ -235,6 +239,7 @@ impl PendingFetch {
         loaded.map_err(|failure| to_refusal(failure).code)
     }
 
+    /// Waits until the acknowledgements are stored, then acquires records and builds the response.
     async fn respond(mut self, applied: Applied) -> ShareFetchFrame {
         for confirmed in applied.confirmed(&self.ctx).await {
             let (partition, _) = self.results.entry(confirmed.id).or_default();
@@ -248,6 +253,7 @@ impl PendingFetch {
         let partitions = std::mem::take(&mut self.partitions);
         let throttle = self.ctx.throttle.clone();
         let mut throttle_ms = None;
+        // Returns the throttle time for so many bytes of records, or 0 if they may be sent.
         let hold_back = |bytes: u64| {
             let bytes = usize::try_from(bytes).unwrap_or(usize::MAX);
             throttle
@@ -273,6 +279,8 @@ impl PendingFetch {
         self.into_frame(throttle_ms.unwrap_or_else(|| hold_back(0)))
     }
 
+    /// Adds a partition's records or error to the response. A partition with neither is listed only
+    /// if the session requires it.
     fn add_outcome(&mut self, id: PartitionId, outcome: Result<Option<Delivery>, ErrorCode>) {
         if !self.session.must_list(id, outcome.is_err()) && matches!(outcome, Ok(None)) {
             return;
