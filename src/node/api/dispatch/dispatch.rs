@@ -68,6 +68,7 @@ pub(crate) fn call_controlled_broker(
     })
 }
 
+/// Accepts a request to a broker, and calls `execute` with its handler once its memory is reserved.
 fn enter_broker(
     handles: &BrokerHandles,
     session: &Arc<Session>,
@@ -108,7 +109,8 @@ fn enter_broker(
     admit(demand, common, start)
 }
 
-/// Executes a request with the session and the metadata of `outer`, which is none of a listener.
+/// Executes a request that has not come from a listener, such as one of the console. It uses the
+/// session and the metadata of `outer`.
 pub(crate) fn call_broker_without_connection(outer: RequestContext, frame: Bytes) -> ReplyFuture {
     let RequestContext { broker, common } = outer;
     let NodeContext {
@@ -132,8 +134,8 @@ pub(crate) fn call_broker_without_connection(outer: RequestContext, frame: Bytes
     }
 }
 
-/// Executes leading Produce or Fetch requests of the simple form, and returns the bytes of their
-/// frames.
+/// The fast path: executes the first Produce or Fetch requests directly in the read buffer, if they
+/// are simple enough. Returns the size of their frames; `None` if the first needs `call_broker`.
 pub(crate) fn call_broker_immediately(
     handles: &BrokerHandles,
     session: &Arc<Session>,
@@ -150,6 +152,7 @@ pub(crate) fn call_broker_immediately(
         )
     };
     if let Some(target) = ProduceTarget::of_first_frame(received.bytes) {
+        // The fast path of Produce does not log its requests, so it is off while they are logged.
         if enabled!(target: LOGGER, Level::DEBUG) {
             return None;
         }
@@ -178,7 +181,7 @@ fn log_request(ctx: &NodeContext, correlation_id: i32) {
     );
 }
 
-/// Returns `None` if every request of the client has to pass [`call_broker`].
+/// Creates the context for the fast path; `None` if the client has a quota, which rules it out.
 fn immediate_context(
     api: &Api,
     handles: &BrokerHandles,
@@ -357,6 +360,8 @@ fn check_body(
     Ok((estimate.bytes, demand.transpose()?))
 }
 
+/// Chooses the holder to which the memory of a large request is charged. Requests between nodes
+/// share one holder, and are exempt from the size limit for a client's request.
 #[cold]
 fn demand(
     ctx: &NodeContext,
@@ -364,7 +369,8 @@ fn demand(
     body: &[u8],
     estimate: Estimate,
 ) -> Result<Demand, BadRequest> {
-    // A follower's id is the first field of its Fetch, and a tagged field in later versions.
+    // A follower's id is the first field of its Fetch, and a tagged field from version 15 on. A
+    // first byte below 0x80 means that the id is not negative.
     let is_of_follower = api.key == FETCH_KEY
         && (estimate.has_known_tags || (ctx.version < 15 && matches!(body, [0..0x80, ..])));
     let is_of_node = (is_of_follower || api.is_between_nodes(ctx.session.kind, ctx.version))
@@ -389,7 +395,8 @@ fn client_throttle(ctx: &NodeContext, api: &Api) -> Option<Arc<ClientThrottle>> 
     let limits = ctx.image().quotas.of_clients()?;
     let session = &ctx.session;
     let client_id = ctx.client_id.as_deref().unwrap_or_default();
-    // Before a login, all clients have one name, and strangers must not use up its quota.
+    // Before a login every client is ANONYMOUS, so strangers could use up that user's quota for
+    // all.
     if api.key == API_VERSIONS_KEY && ctx.awaits_login() {
         return None;
     }
@@ -400,6 +407,8 @@ fn client_throttle(ctx: &NodeContext, api: &Api) -> Option<Arc<ClientThrottle>> 
     (!is_exempt).then(|| Arc::new(ClientThrottle::new(quotas, session.clone())))
 }
 
+/// Answers an ApiVersions request of an unsupported version. The response has version 0, which
+/// every client can read (KIP-511).
 fn unsupported_version_reply(
     api_versions: &Api,
     correlation_id: i32,

@@ -48,7 +48,8 @@ pub(crate) async fn open(
     let session = Arc::new(Session {
         principal,
         peer,
-        // The connection is the broker's, which would send the request again if it ended.
+        // The connection belongs to the broker, so its end does not mean that the client has left:
+        // the broker would send the request again.
         end: Default::default(),
         ..Session::clone(&ctx.session)
     });
@@ -81,7 +82,8 @@ pub(crate) async fn open(
 
 fn decode_principal(mut bytes: Bytes) -> Option<Principal> {
     let version = bytes.try_get_i16().ok()?;
-    // Tagged fields beyond the two strings would take many times their size.
+    // The limit leaves room for the two strings. Decoding further tagged fields would take many
+    // times their size in memory.
     bytes.truncate(3 * STRING_BYTES_MAX);
     let data = DefaultPrincipalData::decode(&mut bytes, version).ok();
     let data = data.filter(|it| it._type.len().max(it.name.len()) <= STRING_BYTES_MAX)?;

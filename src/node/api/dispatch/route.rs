@@ -1,4 +1,5 @@
-//! Finds out from the first bytes of a request how soon it should get memory.
+//! Classifies a request by its first bytes, before the rest is read. Its class, a `Route`, decides
+//! how soon it gets memory while memory is short.
 
 use std::sync::Arc;
 
@@ -12,9 +13,12 @@ use barnabas_protocol::simple_fields::{RequestStart, RequestedTopic};
 use barnabas_protocol::simple_produce::first_partition;
 use barnabas_security::session::{ListenerKind, Session};
 
-/// The id of a follower is at the end of its Fetch, but both we and Kafka have this in its client id.
+/// The followers of both Barnabas and Kafka have this in their client ids. The replica id cannot be
+/// used instead, since recent versions have it at the end of the Fetch request.
 const FOLLOWER_MARK: &str = "-fetcher-";
 
+/// Distinguishes requests between nodes from those of clients. While a log directory is slow, it
+/// also distinguishes the requests that write to such a directory from the rest.
 pub(super) fn find_route(
     node: &NodeServices,
     broker: Option<&BrokerServices>,
@@ -52,6 +56,7 @@ fn is_between_nodes(apis: &[Api], kind: ListenerKind, start: &RequestStart<'_>) 
         || find_api(apis, key).is_some_and(|it| it.is_between_nodes(kind, version))
 }
 
+/// Whether the first partition of a request is in a slow log directory; `None` if that is unknown.
 fn writes_to_slow_disk(broker: &BrokerServices, start: &RequestStart<'_>) -> Option<bool> {
     let (topic, index) = first_partition(start)?;
     let id = match topic {

@@ -75,6 +75,8 @@ impl Service for ApiDispatcher {
         self.node().budgets.frame_limit.load(Ordering::Relaxed)
     }
 
+    /// Decides on a frame above `frame_limit`. On a broker, it first raises that limit to fit the
+    /// largest batch that the broker's or any topic's options allow.
     fn review_frame(&self, size: usize) -> LargeFrame {
         let node = self.node();
         let options = self.node().options.current();

@@ -46,6 +46,8 @@ impl BrokerHandles {
     }
 }
 
+/// A copy of the latest metadata for each worker, so that a request does not have to lock the
+/// shared channel.
 struct MetadataCopies(PerWorker<Mutex<MetadataCopy>>);
 
 struct MetadataCopy {
@@ -55,7 +57,8 @@ struct MetadataCopy {
 }
 
 impl MetadataCopy {
-    /// This check only reads shared memory, unlike `borrow`.
+    /// Removes and returns the copy if newer metadata has been published. Unlike `borrow`, this
+    /// check does not write to shared memory.
     fn take_outdated(&mut self) -> Option<WorkerRef<PublishedImage>> {
         self.seen
             .take_if(|_| self.source.has_changed().unwrap_or(true))
@@ -80,7 +83,8 @@ impl MetadataCopies {
     }
 }
 
-/// A worker without requests would otherwise keep deleted topics in memory.
+/// Drops each worker's copy when the metadata changes. A worker without requests would otherwise
+/// keep deleted topics in memory.
 async fn release_outdated(
     copies: Arc<MetadataCopies>,
     mut source: watch::Receiver<PublishedImage>,

@@ -1,4 +1,4 @@
-//! What a console asks of a broker on behalf of its user. The broker executes it with the user's
+//! Executes what the web console asks of a broker on behalf of its user. The broker uses the user's
 //! principal and host, so ACLs, quotas and the audit log apply as if the user had connected.
 //!
 //! - `task`: the tasks, and their message.
@@ -71,7 +71,7 @@ const CHANGES: [ApiKey; 6] = [
     ApiKey::DeleteGroups,
     ApiKey::AlterShareGroupOffsets,
 ];
-/// Without a quorum, a broker may never learn of the last records.
+/// How long `Task::CatchUp` waits. Without a quorum, a broker may never get the last records.
 const CATCH_UP_TIME: Duration = Duration::from_millis(250);
 
 /// Executes a task on this broker.
@@ -117,11 +117,14 @@ pub fn execute(
     })
 }
 
-/// The topic `_schemas` alone proves nothing, since it may belong to a registry with other rules.
+/// Whether this node is configured to serve a schema registry. The existence of the topic
+/// `_schemas` does not show that, since it may belong to a separate registry.
 pub fn has_registry(node: &NodeServices) -> bool {
     node.options.startup_config().registry.is_some()
 }
 
+/// Sends a GET, or a POST if there is a `body`, to this broker's schema registry. Returns the HTTP
+/// status in two bytes, followed by the body of the response.
 async fn call_registry(
     ctx: &RequestContext,
     caller: &Caller,
@@ -140,7 +143,7 @@ async fn call_registry(
     let parts = [&response.status.to_be_bytes()[..], &response.body];
     let size = parts.iter().map(|it| it.len()).sum();
     check_response_size(&ctx.node, size)?;
-    // The body exists already, so it would not be counted during a wait for memory.
+    // The body is already in memory, and would go uncounted during a wait. So this does not wait.
     let mut reservation = new_reservation(&ctx.node, &ctx.session);
     if !reservation.try_grow(size, Purpose::Execution) {
         return Err(invalid_request(
@@ -159,7 +162,7 @@ pub fn changes_metadata(frame: &Bytes) -> bool {
     api.is_some_and(|it| it.handlers.is_forwarded && !READS.contains(&it.key))
 }
 
-/// Sends such a change from a node that has no broker to forward it.
+/// Forwards a change of metadata to the active controller, from a node that has no broker.
 pub fn forward<'a>(
     node: Arc<NodeServices>,
     channel: &'a ControllerChannel,
@@ -203,7 +206,8 @@ impl Permissions {
     }
 }
 
-/// Every broker has the listener between brokers, so responses name the addresses of that one.
+/// Creates a request context for the console's user. It names the inter-broker listener, which
+/// every broker has, so that responses contain the addresses of that listener.
 fn context(node: Arc<NodeServices>, kind: ListenerKind, caller: &Caller) -> NodeContext {
     let listener = &node.options.startup_config().endpoints.inter_broker;
     let session = Session {
@@ -224,19 +228,20 @@ fn context(node: Arc<NodeServices>, kind: ListenerKind, caller: &Caller) -> Node
     }
 }
 
+/// Executes an encoded Kafka request, and returns its response in memory, without the size prefix.
 async fn execute_request(ctx: RequestContext, frame: Bytes) -> Result<Bytes, Refusal> {
     let session = ctx.session.clone();
     let node = ctx.node.clone();
     let reply = call_broker_without_connection(ctx, frame);
     let chunks = response_chunks(reply).await.map_err(invalid_request)?;
-    // There is no connection that could pause, so the response waits.
+    // There is no connection that a quota could pause, so the response is delayed instead.
     if session.read_pause.is_set() {
         clock::sleep(session.read_pause.take()).await;
     }
     if let [Chunk::Bytes(frame)] = &chunks[..] {
         return Ok(frame.slice(SIZE_LEN..));
     }
-    // The records are in files, and take no memory on their way to any other client.
+    // The response refers to records in files, which must be read into memory for the console.
     let size = chunks.iter().map(Chunk::len).sum();
     check_response_size(&node, size)?;
     let mut reservation = new_reservation(&node, &session);
@@ -280,7 +285,8 @@ impl AsRef<[u8]> for CountedResponse {
     }
 }
 
-/// Reads in parts of about 50 µs, after each of which the thread of a client can have the core.
+/// Copies a response of `size` bytes into memory. Files are read in parts that take about 50 µs,
+/// and the thread yields after each, so that threads which serve clients can run.
 fn read_frame(chunks: &Chunks, size: usize) -> Option<Vec<u8>> {
     const PART_BYTES: usize = 128 << 10;
     let mut frame = Vec::with_capacity(size);
@@ -344,6 +350,7 @@ pub async fn console_message(
     }))
 }
 
+/// Refuses a request that is in neither `READS` nor `CHANGES`, and logs the sender of a change.
 fn admit_request(ctx: &RequestContext, caller: &Caller, frame: &Bytes) -> Result<(), Refusal> {
     let key = RequestPrefix::parse(frame).map_or(-1, |it| it.api_key);
     if let Some(api) = CHANGES.iter().find(|it| **it as i16 == key) {
@@ -356,6 +363,7 @@ fn admit_request(ctx: &RequestContext, caller: &Caller, frame: &Bytes) -> Result
     Ok(())
 }
 
+/// Writes to the audit log which node has sent `request` in the name of `caller`.
 fn log_sender(ctx: &RequestContext, caller: &Caller, request: String) {
     let user = format!("{} at {}", caller.principal, caller.host);
     let change = Change::new("sent a request in the name of a user of its console", user);

@@ -9,15 +9,16 @@ use barnabas_protocol::private_apis::ConsoleMessageRequest;
 use barnabas_security::principal::Principal;
 use barnabas_security::session::Caller;
 
-/// A request of Kafka's protocol, or a question that this protocol lacks and that JSON answers.
+/// What a console asks of a broker: a request in Kafka's protocol, or a query that this protocol
+/// lacks, whose answer is JSON.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Task {
     Request(Bytes),
     Clients,
     Refusals,
-    /// Those of a group.
+    /// The latest rebalances of this group.
     Rebalances(String),
-    /// Those of a topic.
+    /// The sizes in remote storage of the partitions of this topic.
     RemoteBytes(String),
     /// Waits briefly until the broker has applied the metadata before this offset.
     CatchUp(i64),
