@@ -23,8 +23,9 @@ pub struct ClientApi {
     pub(crate) decode: fn(&Bytes, i16) -> Option<Box<dyn AnyRequest>>,
 }
 
-/// A decoded request.
+/// A decoded request of any API. The methods call those of `Injectable` and `Refuse`.
 pub(crate) trait AnyRequest: Send + Sync {
+    /// Lists the partitions, topics, groups or transactions that the request names.
     fn parts(&mut self, ctx: &RequestContext) -> Vec<Part>;
     fn can_fail(&self, ctx: &RequestContext, parts: &[Part], code: ErrorCode) -> bool;
     fn expects_response(&self) -> bool;
@@ -110,6 +111,7 @@ impl<R: Injectable> AnyRequest for Decoded<R> {
     }
 }
 
+/// Adds the injected errors to a response, and boxes it so that its type no longer matters.
 fn erase<R: Injectable>(
     mut response: R::Response,
     amend: Option<Amend<R::Response>>,
@@ -120,6 +122,7 @@ fn erase<R: Injectable>(
     R::boxed(response)
 }
 
+/// Like `erase`, for a pending response.
 fn erase_later<R: Injectable>(
     response: BoxFuture<'static, R::Response>,
     amend: Option<Amend<R::Response>>,

@@ -1,5 +1,6 @@
-//! The parts of each API's requests, and the place of an error in its response. `Refuse` builds the
-//! errors, so they have the fields that the broker's own errors have.
+//! Implements `Injectable` for most APIs: which parts a request has, and where an injected error
+//! goes in its response. A part is a partition, topic, group or transaction that a request names.
+//! `Refuse` builds the errors, so they have the same fields as the broker's own errors.
 
 // The imports by name replace the requests that `barnabas_protocol` declares itself.
 use kafka_protocol::messages::*;
@@ -20,7 +21,8 @@ use barnabas_protocol::messages::streams_heartbeat::StreamsGroupHeartbeatRequest
 
 const TRANSACTION: Field = Field::TransactionalId;
 
-/// Requests that fail as a whole, with the one part that some of them have.
+/// Implements `Injectable` for requests that fail as a whole. If a request has a part, its row
+/// lists the fields of that part and a closure that builds it.
 macro_rules! whole {
     ($($request:ident $([$($field:expr),+] |$it:ident| $part:expr)?;)+) => { $(
         impl Injectable for $request { $(
@@ -75,7 +77,8 @@ whole! {
     UpdateFeaturesRequest;
 }
 
-/// Requests with a list whose items have one result each.
+/// Implements `Injectable` for requests with a list whose items have one result each. A row has the
+/// kinds of parts, the list in the request, the list in the response, and the part of an item.
 macro_rules! by_item {
     ($($request:ident $kinds:expr, $list:ident => $results:ident, $part:expr;)+) => { $(
         impl Injectable for $request {
@@ -114,8 +117,9 @@ by_item! {
     StreamsGroupDescribeRequest &[&[Group]], group_ids => groups, |it| Part::of_group(it);
 }
 
-/// Requests with `topics`, whose partitions have one result each. A row has the part above the
-/// topics, the fields with a topic's name and perhaps its id, and the field with its partitions.
+/// Implements `Injectable` for requests with `topics` whose partitions have one result each. A row
+/// has the fields and the part that all topics share, such as a group; the fields with a topic's
+/// name and perhaps its id; the field with its partitions; and the index of a partition.
 macro_rules! by_partition {
     (@id $topic:ident) => { uuid::Uuid::nil() };
     (@id $topic:ident $id:ident) => { $topic.$id.into() };
@@ -171,6 +175,7 @@ impl Injectable for ProduceRequest {
     }
 
     fn inject(self, ctx: &RequestContext, failure: &Failure) -> Injection<Self> {
+        // The connection records the failed batches, so that later ones cannot overtake them.
         let (failed, _) = divide(self.clone(), ctx, failure);
         produce::record_refusal(ctx, &failed, failure.code);
         refuse_parts(self, ctx, failure, |served, refused| {

@@ -37,6 +37,7 @@ use barnabas_protocol::messages::share_fetch::ShareFetchRequest;
 use barnabas_protocol::messages::streams_describe::StreamsGroupDescribeRequest;
 use barnabas_protocol::messages::streams_heartbeat::StreamsGroupHeartbeatRequest;
 
+/// Implements `ClientRequest` for the requests of each API table, and defines `client_api`.
 macro_rules! client_apis {
     ($($subject:ty: $($request:ident),+;)+) => {
         $($(impl ClientRequest for $request {

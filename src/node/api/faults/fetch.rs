@@ -66,6 +66,8 @@ pub(super) fn is_incremental(request: &FetchRequest) -> bool {
     request.session_epoch > 0
 }
 
+/// Whether a Fetch response can carry `code`. A session error needs a request that continues a
+/// session, and any other error needs a partition.
 pub(super) fn can_fail(is_incremental: bool, parts: &[Part], code: ErrorCode) -> bool {
     if SESSION_ERRORS.contains(&code) {
         is_incremental

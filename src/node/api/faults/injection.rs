@@ -1,5 +1,6 @@
-//! How an error enters the response of an API: which parts of a request fail, and what remains to
-//! be executed.
+//! How an injected error enters the response of an API: which parts of a request fail, and what
+//! remains to be executed. A part is a partition, topic, group or transaction that a request names.
+//! A part is hit if it meets the conditions of the fault's rule.
 
 use std::collections::HashMap;
 use std::hash::Hash;
@@ -22,9 +23,11 @@ pub(crate) trait ClientRequest: Send + Sync + 'static {
 pub(crate) trait Injectable:
     ClientRequest + BrokerRequest<<Self as ClientRequest>::Subject, Response: Response>
 {
+    /// The kinds of parts that requests of this API have, by which a rule can select them.
     const PARTS: PartKinds = &[];
 
-    /// Calls `keep` with each part. A request that is divided removes those that are not kept.
+    /// Calls `keep` with each part. A request that can fail in part also removes the parts for
+    /// which `keep` returns false.
     fn retain_parts(&mut self, _ctx: &RequestContext, _keep: Keep<'_>) {}
 
     /// Whether the response has a place for an error. That of an empty list often has none.
@@ -35,6 +38,7 @@ pub(crate) trait Injectable:
         has_error
     }
 
+    /// Applies an error to the request, and returns what remains to be executed.
     fn inject(self, ctx: &RequestContext, failure: &Failure) -> Injection<Self> {
         Injection::Whole(self.refuse(ctx.version, &failure.refusal()))
     }
@@ -43,6 +47,7 @@ pub(crate) trait Injectable:
     fn hold_back_records(&mut self) {}
 }
 
+/// Receives each part of a request, and returns whether the part stays in it.
 pub(crate) type Keep<'a> = &'a mut dyn FnMut(Part) -> bool;
 
 pub(crate) enum Injection<R: Injectable> {
@@ -52,6 +57,7 @@ pub(crate) enum Injection<R: Injectable> {
     Partly(R, Amend<R::Response>),
 }
 
+/// Adds injected errors to the response of a handler.
 pub(crate) type Amend<T> = Box<dyn FnOnce(&mut T) + Send>;
 
 /// An error for the parts that a rule selects.
@@ -78,6 +84,7 @@ impl Failure {
     }
 }
 
+/// The errors that always go into the results of partitions.
 const PARTITION_ERRORS: &[ErrorCode] = &[
     ErrorCode::UnknownTopicOrPartition,
     ErrorCode::TopicAuthorizationFailed,
@@ -90,6 +97,7 @@ const PARTITION_ERRORS: &[ErrorCode] = &[
     ErrorCode::NoReassignmentInProgress,
 ];
 
+/// The errors that always go into the result of the whole group or request.
 const WHOLE_ERRORS: &[ErrorCode] = &[
     ErrorCode::CoordinatorLoadInProgress,
     ErrorCode::CoordinatorNotAvailable,
@@ -150,7 +158,8 @@ pub(super) fn retain_partitions<P>(
     !partitions.is_empty()
 }
 
-/// Adds the topics of a refusal to those of a response. Clients keep only one entry of a topic.
+/// Merges the `refused` topics into the `served` ones. A topic that is in both gets one entry with
+/// all its partitions, since clients keep only one entry for each topic.
 pub(super) fn merge_topics<T, K: Hash + Eq, P>(
     served: &mut Vec<T>,
     refused: Vec<T>,
@@ -167,7 +176,7 @@ pub(super) fn merge_topics<T, K: Hash + Eq, P>(
     }
 }
 
-/// The part for a topic that a request names by its id, or else by its name.
+/// Adds a topic to the part `above`. The topic is given by `id`, or by `name` if the id is nil.
 pub(super) fn topic_part(ctx: &RequestContext, above: &Part, id: uuid::Uuid, name: &str) -> Part {
     if id.is_nil() {
         return above.with_topic(name);

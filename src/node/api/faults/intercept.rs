@@ -1,4 +1,6 @@
-//! Executes the request of a client under the rules, and writes it into the journal.
+//! Executes a client's request under the rules of injected faults, and writes it into the journal.
+//! A rule hits the requests that it selects, and within them the selected parts: partitions,
+//! topics, groups or transactions.
 //!
 //! | effect | what happens |
 //! |---|---|
@@ -30,7 +32,8 @@ use barnabas_os::clock;
 use barnabas_os::per_worker::WorkerRef;
 use barnabas_protocol::error::ErrorCode;
 
-/// Passes a request to `exempt` if it is malformed or fetches for a follower.
+/// Executes a request under the rules. A request that is malformed or comes from a follower goes to
+/// the handler `exempt` instead, and is not written into the journal.
 pub fn intercept(
     controls: &Arc<BrokerControls>,
     api: ClientApi,
@@ -71,6 +74,7 @@ pub fn intercept(
     })
 }
 
+/// One request on its way through the rules, its handler and the journal.
 struct Interception {
     entry: OpenEntry,
     ctx: RequestContext,
@@ -78,11 +82,13 @@ struct Interception {
     /// The newest rule with which the request was compared.
     seen: FaultId,
     hit: Option<Hit>,
+    /// What `Positions` has to record if the response has no error.
     awaited: Option<Awaited>,
 }
 
 impl Interception {
-    /// An error is the reason to close the connection.
+    /// Applies the effects of the matching rule around the execution of the request. An error is
+    /// the reason to close the connection.
     async fn run(
         mut self,
         mut request: Box<dyn AnyRequest>,
@@ -203,6 +209,7 @@ impl Interception {
         Ok(())
     }
 
+    /// Whether rules were added since the request was compared, and its client is still connected.
     /// The last fetch of a closed consumer must not use up a rule that is meant for the next one.
     fn meets_newer_rules(&self) -> bool {
         let controls = &self.entry.controls;
@@ -213,6 +220,7 @@ impl Interception {
                 .has_client_left(&session.listener, session.peer)
     }
 
+    /// Sets the injected throttle time, and records the response in the journal and in `Positions`.
     fn respond(mut self, mut response: BoxedResponse) -> BoxedResponse {
         if let Some(field) = response.throttle_time_ms() {
             *field = self.effects().throttle_ms.cast_signed().max(*field);
@@ -239,6 +247,7 @@ impl Interception {
         })
     }
 
+    /// The reason for closing the connection; `when` is "before" or "after".
     fn cause(&self, when: &str) -> String {
         let id = self.hit.as_ref().map_or(0, |hit| hit.id);
         let api = self.outline.api;
@@ -256,6 +265,7 @@ struct OpenEntry {
 }
 
 impl OpenEntry {
+    /// Calls `FaultTable::take_hit`, and writes the id of the rule that hits into this entry.
     fn take_hit(
         &self,
         request: &RequestOutline,

@@ -14,7 +14,8 @@ use barnabas_protocol::error::ErrorCode;
 /// The oldest entries are dropped above either of these limits.
 const ENTRIES_MAX: usize = 20_000;
 const BYTES_MAX: usize = 16 << 20;
-/// An entry omits further parts, so that one large request does not displace all others.
+/// The most memory for the parts (partitions, topics, groups, transactions) of one entry. Further
+/// parts are omitted, so that one large request does not displace all others.
 const PARTS_BYTES_MAX: usize = 128 << 10;
 
 pub struct Journal {
@@ -28,6 +29,7 @@ struct Ring {
     entries: VecDeque<Entry>,
     last_sequence: u64,
     bytes: usize,
+    /// The number of entries that the limits have displaced since the journal was last cleared.
     dropped: u64,
 }
 
@@ -59,9 +61,10 @@ pub enum Outcome {
 /// The result of a query.
 pub struct Excerpt {
     pub entries: Vec<Entry>,
-    /// The number of fitting entries, including those beyond the limit.
+    /// The number of matching entries, including those beyond the limit.
     pub count: usize,
-    /// The number of requests after the given sequence number that are lost, fitting or not.
+    /// The number of requests after the given sequence number whose entries were displaced, whether
+    /// they would have matched or not.
     pub dropped: u64,
     pub last_sequence: u64,
 }
@@ -74,7 +77,8 @@ impl Journal {
         }
     }
 
-    /// Returns the first `limit` fitting entries with a sequence number above `after`.
+    /// Returns the first `limit` entries that match `selection` and have a sequence number above
+    /// `after`.
     pub fn query(
         &self,
         selection: &Match,
@@ -162,7 +166,7 @@ impl Journal {
     }
 }
 
-/// An upper bound, since the partitions of a topic share their names.
+/// The memory of a part. It is an upper bound, since the partitions of a topic share their names.
 fn bytes_of(part: &Part) -> usize {
     let names = [&part.topic, &part.group, &part.transactional_id];
     size_of::<Part>()

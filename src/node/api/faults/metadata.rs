@@ -80,7 +80,7 @@ impl Injectable for MetadataRequest {
         });
         let missing = Self::default().with_topics(Some(missing.collect()));
         let refused = missing.refuse(ctx.version, &failure.refusal()).topics;
-        // In version 0, an empty list requests all topics.
+        // The handler would take the emptied list as a request for all topics in version 0.
         let has_no_rest = !refused.is_empty() && self.topics.as_ref().is_some_and(Vec::is_empty);
         let failure = failure.clone();
         let amend = move |served: &mut MetadataResponse| {

@@ -1,4 +1,5 @@
-//! Finds the events for `positions` in the requests of consumers and in their responses.
+//! Watches the requests of consumers and their responses, and reports to `Positions` when a member
+//! is assigned a partition, looks up an offset or fetches.
 
 use std::any::Any;
 use std::collections::BTreeSet;
@@ -18,16 +19,21 @@ use barnabas_metadata::image::MetadataImage;
 use barnabas_protocol::subscription::{Assignment, NamedPartitions, Subscription};
 use barnabas_replica::partition::Partition;
 
-/// The lookup and the first fetch of a new partition each wait behind a fetch of a member's other partitions.
+/// The longest wait of a fetch while a member is starting on a new partition. The offset lookup and
+/// the first fetch for that partition each queue behind a fetch of its other partitions.
 const STARTING_WAIT_MS: i32 = 50;
 
-/// What a response without errors brings to its client.
+/// What to record when the response to a request has no errors.
 pub(super) enum Awaited {
+    /// The response may assign partitions to this member.
     Assignment(GroupMember),
+    /// The response has the offsets that the client has looked up in these partitions.
     Offsets(Vec<PartitionId>),
 }
 
 impl Positions {
+    /// Records what a request shows about the positions of consumers, and returns what to record
+    /// from its response. It also shortens the wait of a Fetch whose client is starting.
     pub(super) fn observe_request(
         &self,
         ctx: &RequestContext,
@@ -168,7 +174,7 @@ pub fn is_in_log(replica: &Partition, offset: i64) -> bool {
     (log.log_start_offset()..=log.log_end_offset()).contains(&offset)
 }
 
-/// The leader of a classic group may assign anything.
+/// Returns those of the partitions that exist. The leader of a classic group may assign any name.
 pub fn existing_partitions(image: &MetadataImage, topics: &[NamedPartitions]) -> Vec<PartitionId> {
     let all = topics
         .iter()

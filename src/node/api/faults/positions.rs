@@ -1,12 +1,14 @@
-//! Which members of groups have a position in their partitions. Until then, a member that starts at
-//! `latest` misses new records.
+//! Tracks, for `barnabas dev`, which group members have a position in their partitions: an offset
+//! from which they read. Until it has one, a member that starts at `latest` misses new records.
 //!
-//! A fetch names no group, only a client id, which several consumers may share. So members count as
-//! positioned once as many connections with their client id have begun to read the partition. If that
-//! never happens, as when one of them is paused, any fetch with that client id counts after [`DOUBT_MAX`].
+//! A Fetch request names no group, only a client id, which several consumers may share. So the
+//! members with one client id count as positioned once as many connections with that id have begun
+//! to read the partition. That may never happen, for example if one of them is paused. So after
+//! `DOUBT_MAX`, any fetch with that client id is enough.
 //!
-//! A member can spend any time in its rebalance listener. So beside other readers with its client id,
-//! that time runs from its OffsetFetch request, which names the group and directly precedes the lookup.
+//! A member can spend any time in its rebalance listener. So unless its position is already
+//! certain, `DOUBT_MAX` starts again at its OffsetFetch request, which names the group and directly
+//! precedes the lookup of the position.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Weak};
@@ -17,6 +19,7 @@ use parking_lot::Mutex;
 use barnabas_base::TopicId;
 use barnabas_os::clock;
 
+/// How long a fetch with a member's client id may be taken for that of another consumer.
 const DOUBT_MAX: Duration = Duration::from_secs(2);
 
 pub type PartitionId = (TopicId, i32);
@@ -45,13 +48,15 @@ pub enum Position {
     Disconnected,
 }
 
+/// The consumers of one partition.
 #[derive(Default)]
 struct Readers {
-    /// At most one of each group.
+    /// The members to which the partition is assigned, at most one of each group.
     owners: Vec<Owner>,
     fetching: Vec<Fetcher>,
 }
 
+/// A connection that has fetched from the partition.
 struct Fetcher {
     connection: Connection,
     /// The groups for which it may be reading.
@@ -60,14 +65,18 @@ struct Fetcher {
     has_looked_up: bool,
 }
 
+/// A member to which the partition is assigned, with the evidence that it reads there.
 struct Owner {
     member: GroupMember,
+    /// The connection of its latest heartbeat.
     heartbeats: Option<Connection>,
+    /// The time of the assignment, or of the request that ended `is_preparing`.
     since: Instant,
     /// The number of connections with its client id that have begun to fetch since then.
     starts: usize,
     /// Whether its client id has fetched since then.
     is_active: bool,
+    /// Whether enough connections have begun to fetch that one of them must be this member's.
     is_certain: bool,
     /// Whether it has yet to fetch or commit the offset of its group. One that seeks may do neither.
     is_preparing: bool,
@@ -128,6 +137,7 @@ impl Positions {
             .any(|it| it.owners_with(client).any(|it| it.is_in_doubt()))
     }
 
+    /// Records the connection on which a member sends its heartbeats.
     pub(super) fn heard_from(&self, group: &str, member: &str, connection: &Connection) {
         let mut all = self.0.lock();
         for owner in all.values_mut().flat_map(|it| &mut it.owners) {
@@ -137,6 +147,8 @@ impl Positions {
         }
     }
 
+    /// Records that a member has fetched or committed its group's offset. This ends its
+    /// preparation, and restarts its count of fetches and its `DOUBT_MAX`.
     pub(super) fn used_commit(&self, partition: PartitionId, group: &str, client: &str) {
         if let Some(readers) = self.0.lock().get_mut(&partition)
             && let Some(owner) = readers
@@ -152,6 +164,7 @@ impl Positions {
         }
     }
 
+    /// Records a ListOffsets response, after which the connection fetches from a new position.
     pub(super) fn looked_up(&self, partition: PartitionId, connection: &Connection) {
         let mut all = self.0.lock();
         let Some(readers) = all.get_mut(&partition) else {
@@ -162,6 +175,8 @@ impl Positions {
         readers.fetching.extend(known);
     }
 
+    /// Records a fetch. The first one of a connection, or the first after a lookup, counts as the
+    /// start of one of the members with this client id.
     pub(super) fn fetched(&self, partition: PartitionId, client: &str, connection: &Connection) {
         let mut all = self.0.lock();
         let readers = all.entry(partition).or_default();
@@ -182,9 +197,12 @@ impl Positions {
     }
 }
 
-/// One of these owners may have begun to read. Returns the groups that this is likely for.
+/// Counts a connection that has begun to read, and that may belong to any of `owners`. Once there
+/// are as many starts as candidates, all are certain. Returns the groups for which the connection
+/// is likely to be reading.
 fn count_start(mut owners: Vec<&mut Owner>) -> Vec<Arc<str>> {
-    // A late member may be dead, and must not delay the others.
+    // Prefer the members that are within `DOUBT_MAX`. A later one may be dead, and must not delay
+    // the others.
     if owners.iter().any(|it| it.is_in_doubt()) {
         owners.retain(|it| it.is_in_doubt());
     } else if owners.iter().any(|it| !it.is_certain) {
@@ -200,6 +218,7 @@ fn count_start(mut owners: Vec<&mut Owner>) -> Vec<Arc<str>> {
 }
 
 impl Readers {
+    /// Removes and returns the entry of a connection, and drops those of closed connections.
     fn take_fetcher(&mut self, connection: &Connection) -> Option<Fetcher> {
         self.fetching.retain(|it| it.connection.strong_count() > 0);
         let at = self
@@ -209,6 +228,7 @@ impl Readers {
         Some(self.fetching.swap_remove(at))
     }
 
+    /// Returns the entry of a member. A new entry replaces that of the group's previous owner.
     fn assign(&mut self, member: &GroupMember, is_preparing: bool) -> &Owner {
         if let Some(known) = self.owners.iter().position(|it| it.member == *member) {
             return &self.owners[known];
@@ -242,6 +262,7 @@ impl Owner {
         !self.is_preparing || groups.contains(&self.member.group)
     }
 
+    /// Whether the member is not yet certain to be reading, and `DOUBT_MAX` has not passed.
     fn is_in_doubt(&self) -> bool {
         !self.is_certain && clock::now() < self.since + DOUBT_MAX
     }

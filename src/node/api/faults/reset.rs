@@ -1,4 +1,5 @@
-//! What the requests of clients meet during and after a reset of the records.
+//! Adjusts the requests of clients during and after a reset, in which `barnabas dev` deletes all
+//! records while its clients keep running.
 
 use std::any::Any;
 use std::collections::BTreeMap;
@@ -39,7 +40,9 @@ pub struct Resets {
 pub struct HeldFetches<'a>(&'a Resets);
 
 impl Resets {
-    /// A reset ends the faults and transactions that have held old records back, before it can delete them.
+    /// Holds back fetches until the result is dropped. Before a reset can delete old records, it
+    /// ends the faults and transactions that have hidden them, and consumers must not get them
+    /// then.
     pub fn hold_fetches(&self) -> HeldFetches<'_> {
         self.phase.send_modify(|it| *it += 1);
         HeldFetches(self)
@@ -78,7 +81,8 @@ impl Resets {
         }
     }
 
-    /// A consumer may still commit its old position, which would show as lag.
+    /// Raises the offsets of a commit to the end of the deleted records. A consumer may still
+    /// commit its position from before the reset, which would show as lag.
     pub(super) fn raise_commit(&self, request: &mut dyn Any, image: &MetadataImage) {
         macro_rules! raise {
             ($request:ty) => {
@@ -116,6 +120,8 @@ impl Resets {
         self.interrupted.lock().clear();
     }
 
+    /// If a write belongs to a transaction that a reset has aborted, waits for the end of the reset
+    /// and reopens the transaction.
     pub(super) async fn resume_transaction(&self, request: &RequestOutline) {
         let id = request
             .parts

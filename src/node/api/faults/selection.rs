@@ -87,7 +87,7 @@ impl Field {
     }
 }
 
-/// The fields of each kind of part that the requests of an API can have.
+/// The kinds of parts that the requests of an API can have, each as the list of its fields.
 pub(crate) type PartKinds = &'static [&'static [Field]];
 
 /// Conditions that a request must all meet. Those on parts must hold for the same part.
@@ -139,6 +139,7 @@ impl Match {
     }
 }
 
+/// Whether a condition is absent, or equals the value that was found.
 fn holds(wanted: &Option<String>, found: Option<&str>) -> bool {
     wanted.as_deref().is_none_or(|it| found == Some(it))
 }

@@ -4,6 +4,8 @@
 //! The epoch of the session must advance, so a request is executed even if all its partitions are hit.
 //! For these it acknowledges and acquires nothing. If it is refused as a whole, the injected error
 //! replaces that of the handler.
+//!
+//! A partition is hit if it meets the conditions of the fault's rule.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -65,7 +67,8 @@ impl Injectable for ShareFetchRequest {
                 && (*acknowledges || !ACKNOWLEDGEMENT_ERRORS.contains(&code))
         });
         remove_partitions(&mut self.topics, &hit);
-        // The partitions leave the session for this request, and an error ends the wait for records.
+        // The hit partitions are forgotten for this request, so that nothing is acquired from them,
+        // and are added to the session again afterwards. An error ends the wait for records.
         let forgotten = forgotten(&self);
         let restored: Vec<_> = hit
             .keys()
@@ -153,6 +156,7 @@ const UNKNOWN_LEADER: LeaderIdAndEpoch = LeaderIdAndEpoch {
     leader_epoch: LeaderEpoch(-1),
 };
 
+/// The partitions that a request lists itself.
 fn named(topics: &[AcknowledgeTopic]) -> Requested {
     let partitions = topics.iter().flat_map(|topic| {
         let partitions = topic.partitions.iter();
@@ -214,7 +218,8 @@ fn remove_partitions(topics: &mut [AcknowledgeTopic], hit: &Requested) {
     }
 }
 
-/// Adds the hit partitions to a response, whose records keep their places.
+/// Adds the hit partitions to a response. `frame.records` has one entry for each partition in the
+/// order of the response, so it is rebuilt for the new order.
 fn add_errors(frame: &mut ShareFetchFrame, hit: &Requested, code: ErrorCode) {
     let served = frame.response.responses.iter();
     let ids = served.flat_map(|topic| {

@@ -11,7 +11,7 @@ use super::rule::{Rule, RuleError};
 use super::selection::{ApiCatalog, RequestOutline};
 use barnabas_protocol::error::ErrorCode;
 
-/// Each request is compared with all rules.
+/// The most rules. Each request is compared with all of them.
 const RULES_MAX: usize = 1000;
 
 /// Ids rise from 1 and are never reused, so an id from before a reset names no later rule.
@@ -30,8 +30,9 @@ struct State {
 
 struct Entry {
     rule: Arc<Rule>,
+    /// The number of matching requests that have passed because of `rule.skip`.
     skipped: u64,
-    /// Its channel closes when the rule is deleted.
+    /// The number of requests that the rule has applied to. The channel closes when it is deleted.
     hits: watch::Sender<u64>,
 }
 
