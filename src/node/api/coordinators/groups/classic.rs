@@ -62,7 +62,7 @@ impl Refuse<CoordinatorApis> for JoinGroupRequest {
         join_response(version, &JoinResult::refused(refusal.code, member))
     }
 
-    /// The coordinator has the only copy, which counts as the state of the group.
+    /// A waiting request keeps nothing: the coordinator has the only copy, as state of the group.
     fn kept_bytes(&self) -> Option<usize> {
         Some(0)
     }
@@ -154,7 +154,7 @@ impl Refuse<CoordinatorApis> for SyncGroupRequest {
         SyncGroupResponse::default().with_error_code(refusal.code.code())
     }
 
-    /// The coordinator has the only copy, which counts as the state of the group.
+    /// A waiting request keeps nothing: the coordinator has the only copy, as state of the group.
     fn kept_bytes(&self) -> Option<usize> {
         Some(0)
     }
@@ -173,6 +173,7 @@ pub(crate) async fn sync(
     }
     ctx.authorize(Operation::Read, Resource::Group(&request.group_id))?;
     if !request.assignments.is_empty() {
+        // The assignments replace earlier ones, so they do not count as new state.
         ctx.admit_to_coordinator(false)?;
     }
     let assignments = request.assignments.iter();
@@ -242,7 +243,8 @@ pub(crate) async fn leave(
     };
     let group = group_request.group.clone();
     let left = ctx.broker.groups.send(&group, group_request).await?;
-    // A member that leaves by itself sends its member id.
+    // Only removals by an operator are logged. These name no member id, unlike a member's own
+    // leave.
     let removed = members.iter().zip(&left);
     let removed = removed.filter(|(member, left)| member.member_id.is_empty() && left.is_ok());
     ctx.requester().log(removed.map(|(member, _)| {
@@ -391,7 +393,8 @@ pub(crate) async fn delete(
     let refused = refused.map(|(group, code)| deletion_result(group, Err(code)));
     let delete = |groups| DeleteGroups { groups };
     let mut deleted = ctx.send_to_groups(&groups, delete).await;
-    // Each share group may wait for a share coordinator, so they wait together.
+    // OPERATION_NOT_ATTEMPTED marks a share group, whose states must be deleted first. Each such
+    // deletion may wait for a share coordinator, so they run concurrently.
     let mut shares = Vec::new();
     for (id, result) in groups.iter().zip(&mut deleted) {
         if *result == Ok(Err(ErrorCode::OperationNotAttempted)) {

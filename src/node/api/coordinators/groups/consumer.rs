@@ -61,6 +61,8 @@ pub(crate) async fn heartbeat(
     for topic in topics.into_iter().flatten() {
         ctx.authorize(Operation::Describe, Resource::Topic(topic))?;
     }
+    // Memory is checked only for a heartbeat with these fields, which the group stores. A negative
+    // epoch leaves the group, and epoch 0 joins it.
     let has_texts =
         topics.is_some() || request.subscribed_topic_regex.is_some() || request.rack_id.is_some();
     if request.member_epoch >= 0 && has_texts {
@@ -180,6 +182,7 @@ fn described_member(version: i16, image: &MetadataImage, member: &DescribedConsu
         .with_assignment(described_assignment(image, &member.assigned))
         .with_target_assignment(described_assignment(image, &member.target));
     if version >= 1 {
+        // 0 stands for a classic member, and 1 for one of the consumer protocol.
         described.member_type = i8::from(!member.is_classic);
     }
     described

@@ -137,7 +137,8 @@ fn find_coordinator(
     key: &str,
 ) -> Result<NodeAddress, ErrorCode> {
     let not_available = ErrorCode::CoordinatorNotAvailable;
-    // The number in the key of a share partition has more than one spelling.
+    // The number in a share key can be written in several ways, so the key is normalized before it
+    // is hashed.
     let share_key = (topic == SHARE_GROUP_STATE_TOPIC).then(|| SharePartitionKey::parse(key));
     let share_key = share_key.flatten().map(|it| it.to_string());
     let key = share_key.as_deref().unwrap_or(key);

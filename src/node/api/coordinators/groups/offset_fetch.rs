@@ -98,7 +98,7 @@ pub(crate) async fn fetch(
     request: Arc<OffsetFetchRequest>,
 ) -> Result<Reply<OffsetFetchResponse>, Refusal> {
     let groups = requested_groups(&request, ctx.version);
-    // The offsets of one group arrive at once, so pieces would save nothing.
+    // The offsets of one group arrive all at once, so encoding them in pieces would save no memory.
     if let [only] = &groups[..] {
         let fetched = fetch_group(&ctx, only, request.require_stable).await;
         return Ok(fetch_response(ctx.version, vec![fetched]).into());
@@ -107,7 +107,8 @@ pub(crate) async fn fetch(
     listing.expect(PIECE_BYTES).await;
     let mut whole_groups = HashMap::new();
     for requested in groups {
-        // A few bytes ask for all offsets of a group, so these are repeated only once.
+        // A few bytes can ask for all offsets of a group, so such an entry is answered at most
+        // twice.
         if requested.topics.is_none()
             && *whole_groups
                 .entry(requested.group)
@@ -122,6 +123,7 @@ pub(crate) async fn fetch(
         let mut group = group_response(fetch().await);
         let bytes = group.compute_size(ctx.version).unwrap_or(0);
         if !listing.has_room_for(bytes) {
+            // The offsets must not be held during the wait for memory, so they are fetched again.
             drop(group);
             listing.expect(bytes).await;
             group = group_response(fetch().await);
@@ -167,6 +169,8 @@ fn requested_groups(request: &OffsetFetchRequest, version: i16) -> Vec<Requested
     }]
 }
 
+/// Fetches the offsets of one group. Topics that the client may not describe get an error if the
+/// request names them, and are omitted if it asks for all topics.
 async fn fetch_group_offsets(
     ctx: &RequestContext,
     requested: &RequestedGroup<'_>,
@@ -199,6 +203,8 @@ async fn fetch_group_offsets(
     if is_for_all {
         fetched.retain(|topic| ctx.visible(Resource::Topic(&topic.name)));
     }
+    // An unclean election may have lost the records below a committed offset, which is then
+    // lowered.
     ctx.broker
         .lost_tails
         .lower(requested.group, &mut fetched)

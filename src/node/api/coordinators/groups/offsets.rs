@@ -38,7 +38,7 @@ use barnabas_security::audit::Change;
 
 /// The value of a retention time that the request does not set.
 const NOT_GIVEN: i64 = -1;
-/// The memory that an offset counts for includes metadata of this length.
+/// Offset metadata up to this length counts as part of the normal memory of an offset.
 const USUAL_METADATA_BYTES: usize = 64;
 
 // OffsetCommit.
@@ -65,7 +65,8 @@ pub(crate) async fn commit(
     Ok(response.into())
 }
 
-/// Logs a commit of the console, which is always a reset. That of a tool looks like a consumer's.
+/// Writes a commit from the console to the audit log, since it is always a reset of offsets. A
+/// reset by a command-line tool cannot be distinguished from a consumer's commit.
 #[cold]
 fn log_reset(ctx: &RequestContext, request: &OffsetCommitRequest, codes: &[Vec<ErrorCode>]) {
     let mut changes = Vec::new();
@@ -122,8 +123,9 @@ impl TopicsBy {
     }
 }
 
-/// Returns the error code of each partition. `producer` yields the transaction of the offsets, if
-/// any, and runs only if there is something to commit.
+/// Commits the offsets of a request, and returns the error code of each partition, by topic.
+/// `producer` yields the verified producer of a transactional commit, and is awaited only if there
+/// is something to commit.
 pub(crate) async fn commit_offsets(
     ctx: &RequestContext,
     request: &OffsetCommitRequest,
@@ -155,7 +157,8 @@ pub(crate) async fn commit_offsets(
 type RequestPositions = Vec<(usize, Vec<usize>)>;
 
 /// Selects the existing partitions of a request that the client may read, and returns their
-/// positions in it. Each partition gets the error in `codes` that applies unless it is selected.
+/// positions in it. Fills `codes` with an error for every partition, which the caller overwrites
+/// for the selected ones.
 fn select_known_topics(
     ctx: &RequestContext,
     topics: &[OffsetCommitRequestTopic],
@@ -209,6 +212,8 @@ fn to_committed_partition(
     }
 }
 
+/// Sends the offsets to the group coordinator, and returns the result of each partition. Before
+/// that, it checks the memory for new offsets, and whether unclean elections have lost records.
 async fn commit_to_group(
     ctx: &RequestContext,
     request: &OffsetCommitRequest,
@@ -253,7 +258,8 @@ async fn commit_to_group(
     committed.await.unwrap_or(too_late)?
 }
 
-/// A commit that only replaces offsets needs no more memory, so it is never refused.
+/// Refuses a commit that would store more while memory is scarce. A commit outside a transaction
+/// that only replaces offsets needs no more memory, so it is never refused.
 async fn admit_new_offsets(ctx: &RequestContext, commit: &CommitOffsets) -> Result<(), ErrorCode> {
     let stored = ctx
         .broker
@@ -271,7 +277,8 @@ async fn admit_new_offsets(ctx: &RequestContext, commit: &CommitOffsets) -> Resu
             old.offset >= 0 && new.metadata.len() <= old.metadata.len().max(USUAL_METADATA_BYTES)
         })
     });
-    // The coordinator checks the membership. A rebalance can give a member partitions without offsets.
+    // A rebalance can give a running member partitions without offsets, so its commits do not count
+    // as new work. The coordinator checks later that it really is a member.
     let mut offsets = commit.topics.iter().flat_map(|it| &it.partitions);
     let is_usual_of_member =
         commit.generation >= 0 && offsets.all(|it| it.metadata.len() <= USUAL_METADATA_BYTES);
@@ -285,6 +292,7 @@ async fn admit_new_offsets(ctx: &RequestContext, commit: &CommitOffsets) -> Resu
         .map_err(|refusal| refusal.code)
 }
 
+/// Builds the response. `code` gets the positions of a topic and a partition in the request.
 fn commit_response(
     request: &OffsetCommitRequest,
     code: impl Fn(usize, usize) -> ErrorCode,

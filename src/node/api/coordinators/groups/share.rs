@@ -70,6 +70,8 @@ pub(crate) async fn heartbeat(
     for topic in topics.into_iter().flatten() {
         ctx.authorize(Operation::Describe, Resource::Topic(topic))?;
     }
+    // Memory is checked only for a heartbeat with these fields, which the group stores. A negative
+    // epoch leaves the group, and epoch 0 joins it.
     if request.member_epoch >= 0 && (topics.is_some() || request.rack_id.is_some()) {
         ctx.admit_member(&request.group_id, request.member_epoch == 0)
             .await?;
@@ -117,7 +119,7 @@ pub(crate) async fn describe(
 ) -> Result<Reply<ShareGroupDescribeResponse>, Refusal> {
     check_enabled(&ctx)?;
     let describe = |groups| DescribeShareGroups { groups };
-    // A description is much larger than the id that asks for it, so repetitions get none.
+    // A description is much larger than a group id, so a repeated id is described only once.
     let found = describe_groups(&ctx, &distinct_groups(&request.group_ids), describe).await;
     let groups = found.into_iter().map(|(id, found)| {
         let described = found.and_then(|group| described_group(&ctx, &id, &group));

@@ -66,7 +66,7 @@ pub(crate) async fn describe(
     request: Arc<DescribeShareGroupOffsetsRequest>,
 ) -> Result<Reply<DescribeShareGroupOffsetsResponse>, Refusal> {
     check_enabled(&ctx)?;
-    // A few bytes ask for all partitions of a group, so repetitions get no further result.
+    // A few bytes can ask for all partitions of a group, so such an entry is answered only once.
     let mut whole = HashSet::new();
     let groups = request.groups.iter();
     let groups = groups.filter(|it| it.topics.is_some() || whole.insert(&it.group_id));
@@ -82,7 +82,7 @@ pub(crate) async fn describe(
         }
         selections.push((group, selection));
     }
-    // All groups share the wait for a share coordinator or a leader that does not respond.
+    // All groups are read together, so that an unresponsive coordinator or leader costs one wait.
     let all = Vec::from_iter(&all);
     let mut found = share_progress::read(&ctx.broker.persister, ctx.image(), &all).await;
     if ctx.version >= 1 {
@@ -124,7 +124,8 @@ pub(crate) async fn describe(
 /// The id of a topic, which is zero for an unknown one, or why the client may not describe it.
 type TopicAccess = Result<TopicId, ErrorCode>;
 
-/// The topics of a request about one group; without any, the initialized ones that the client may see.
+/// Returns the topics to describe for one group: those that the request names, or else all topics
+/// with initialized share partitions that the client may see.
 async fn select(
     ctx: &RequestContext,
     requested: &RequestedGroup,
@@ -174,7 +175,7 @@ fn described_partition(
         .with_error_message(access.err().map(|code| code.message().into()))
 }
 
-/// A topic whose offsets the client may change.
+/// Returns a topic if the client has Read on it, which a change of its offsets requires.
 fn readable_topic<'a>(ctx: &'a RequestContext, name: &TopicName) -> Result<&'a Topic, ErrorCode> {
     ctx.authorize(Operation::Read, Resource::Topic(name))?;
     let topic = ctx.image().topics.topic_by_name(name);

@@ -27,6 +27,8 @@ use barnabas_security::acl::{Operation, Resource};
 /// The most share partitions of a request that wait for their coordinators at once.
 const WAITING_CALLS_MAX: usize = 1000;
 
+/// The handler of all five APIs. It splits a request into one call for each share partition, and
+/// passes these to this broker's share coordinator.
 pub(crate) async fn serve<C: StateCall>(
     ctx: RequestContext,
     request: Arc<C::Message>,
@@ -48,6 +50,7 @@ pub(crate) async fn serve<C: StateCall>(
     Ok(C::to_response(outcomes).into())
 }
 
+/// Implements `Refuse` for each of these APIs: every partition of the request gets the error.
 macro_rules! state_apis {
     ($($request:ident => $response:ty: $call:ident;)+) => { $(
         impl Refuse<CoordinatorApis> for $request {

@@ -60,6 +60,7 @@ pub(crate) async fn heartbeat(
         check_topics(&ctx, topology)?;
     }
     check_heartbeat(&request)?;
+    // Memory is checked only for a join (epoch 0) or a heartbeat with these fields.
     let has_texts = request.client_tags.is_some()
         || request.rack_id.is_some()
         || request.process_id.is_some()
@@ -137,7 +138,7 @@ pub(crate) async fn describe(
     check_enabled(&ctx)?;
     let ids = Vec::from_iter(request.group_ids.iter().map(|id| GroupId(to_str_bytes(id))));
     let describe = |groups| DescribeStreamsGroups { groups };
-    // A description is much larger than the id that asks for it, so repetitions get none.
+    // A description is much larger than a group id, so a repeated id is described only once.
     let found = describe_groups(&ctx, &distinct_groups(&ids), describe).await;
     let groups = found.into_iter().map(|(id, found)| {
         match found.and_then(|group| authorize_topics(&ctx, group)) {

@@ -1,7 +1,8 @@
 //! Decides whether streams groups are served, and raises `streams.version` on a node that is alone.
 //!
-//! A new directory has level 0, so that Kafka 4.1 opens it. A node that is alone serves streams groups
-//! anyway, and raises the level once a group has a member. A cluster waits for its operator.
+//! A newly formatted cluster has level 0 of this feature, so that Kafka 4.1 can open its data. A
+//! node that is the whole cluster serves streams groups anyway, and raises the level once a group
+//! has a member. In a cluster of several nodes, the operator has to raise it.
 
 use std::sync::LazyLock;
 use std::time::Duration;
@@ -60,8 +61,9 @@ pub(super) async fn raise_if_missing(ctx: &RequestContext) {
     }
 }
 
+/// Asks the controller for `streams.version` 1, and waits until this broker has applied it.
 async fn raise(ctx: &RequestContext, timeout: Duration) -> Option<()> {
-    // The threads of an application join together, and one line in the log is enough.
+    // The threads of an application join together. The lock lets only one of them raise and log.
     let _turn = ctx.broker.streams_upgrade.lock().await;
     let mut metadata = ctx.node.metadata.clone();
     if has_level(&metadata.borrow().image) {

@@ -17,8 +17,9 @@ use barnabas_security::acl::{Operation, Resource};
 
 const TIMEOUT_MS: i32 = 30_000;
 
-/// Starts the creation of missing topics, and returns what their status should say in addition. The
-/// heartbeat does not wait, since its session must not depend on the controller.
+/// Starts the creation of missing topics in the background. Returns text to append to the member's
+/// status: a missing permission, or recent failures. The heartbeat does not wait, because the
+/// member's session must not depend on the controller.
 pub(super) fn start_creation(
     ctx: &RequestContext,
     missing: &[TopicInfo],
@@ -44,6 +45,7 @@ pub(super) fn start_creation(
     (!failures.is_empty()).then(|| format!("; Creation failed: {failures}."))
 }
 
+/// Forwards the creation to the controller. A topic that fails is not tried again for `backoff`.
 async fn create(ctx: RequestContext, topics: Vec<TopicInfo>, backoff: Duration) {
     let request = CreateTopicsRequest::default()
         .with_topics(topics.iter().map(creatable_topic).collect())
@@ -81,6 +83,7 @@ fn creatable_topic(topic: &TopicInfo) -> CreatableTopic {
         .with_name(topic_name(&topic.name))
         .with_num_partitions(topic.partitions)
         .with_replication_factor(match topic.replication_factor {
+            // Streams uses 0 for the default replication factor, and CreateTopics uses -1.
             0 => -1,
             own => own,
         })

@@ -113,6 +113,8 @@ async fn add_to_transaction(
                     None => ErrorCode::UnknownTopicOrPartition,
                     Some(topic) => {
                         partitions.push(TopicPartition::new(topic.name.clone(), *index));
+                        // The code remains only if another partition fails, so that nothing is
+                        // added.
                         ErrorCode::OperationNotAttempted
                     }
                 },
@@ -160,6 +162,7 @@ fn distinct_partitions(topics: &[AddPartitionsToTxnTopic]) -> PartitionsByTopic<
     distinct
 }
 
+/// Builds the results. `codes` has one entry for each partition, in the order of `topics`.
 fn topic_results(
     topics: &PartitionsByTopic<'_>,
     mut codes: impl Iterator<Item = ErrorCode>,
@@ -225,14 +228,19 @@ pub(crate) async fn end(
     };
     let for_client = |code| fencing_code(code, knows_producer_fenced(ctx.version));
     let transactions = &ctx.broker.transactions;
+    // After an unclean election, the coordinator may lack partitions that the transaction has
+    // added.
     if transactions.may_have_lost(id) {
         Box::pin(transactions.add_lost_partitions(end(None)))
             .await
             .map_err(for_client)?;
     }
+    // Without a new epoch for each transaction, a producer gets at most one decision in a
+    // millisecond.
     if !bumps_epoch {
         Box::pin(transactions.last_decisions.wait_for_turn(producer.id)).await;
     }
+    // The backup pauses commits by taking the write side of this lock.
     let mut turn = None;
     if request.committed && ctx.broker.backup.is_some() {
         turn = Some(transactions.commits.read().await);
@@ -245,7 +253,8 @@ pub(crate) async fn end(
         response.producer_epoch = next.epoch;
     } else {
         transactions.last_decisions.add(producer.id);
-        // If a power loss took such an abort, the next transaction would continue this one.
+        // The abort is synced to disk. If a power loss undid it, the producer's next transaction,
+        // which has the same epoch, would continue the aborted one.
         if !request.committed {
             Box::pin(transactions.flush_state_of(id)).await?;
         }
@@ -269,6 +278,8 @@ pub(crate) async fn write_markers(
     if !ctx.may_quietly(Operation::Alter, Resource::Cluster) {
         ctx.authorize_on_cluster(Operation::ClusterAction)?;
     }
+    // A request without markers can carry an inquiry from another broker, which gets findings in a
+    // tagged field of the response.
     if request.markers.is_empty() && request.inquiry != Default::default() {
         let findings = Box::pin(ctx.broker.transactions.findings(&request.inquiry)).await;
         let mut response = WriteTxnMarkersResponse::default();
@@ -350,7 +361,7 @@ fn written_markers(
     changes
 }
 
-/// `results` are those of all partitions, in the order of the request.
+/// Builds the response. `results` has one entry for each partition, in the order of the request.
 fn markers_response(
     request: &WriteTxnMarkersRequest,
     mut results: impl Iterator<Item = Result<(), ErrorCode>>,

@@ -95,7 +95,7 @@ fn refused_state(id: &TransactionalId, code: ErrorCode) -> TransactionState {
         .with_error_code(code.code())
 }
 
-/// A usual pattern matches a million ids in this time.
+/// The longest time for matching a request's pattern. A typical one matches a million ids in it.
 const MATCHING_TIME_MAX: Duration = Duration::from_secs(2);
 
 pub(crate) async fn list(
@@ -110,6 +110,7 @@ pub(crate) async fn list(
         .into())
 }
 
+/// Applies the filters of a request and the client's permissions to `all` transactions.
 fn filtered(
     ctx: &NodeContext,
     request: &ListTransactionsRequest,
@@ -126,6 +127,7 @@ fn filtered(
     let states: BTreeSet<&str> = request.state_filters.iter().map(StrBytes::as_str).collect();
     let producers: BTreeSet<i64> = request.producer_id_filters.iter().map(|id| id.0).collect();
     let now_ms = clock::wall_ms();
+    // `clock_jumps` corrects the age for changes of the wall clock since the start.
     let age_ms = |ms| {
         now_ms
             .saturating_sub(ms)
@@ -162,7 +164,8 @@ fn filtered(
         .with_transaction_states(listed.collect()))
 }
 
-/// Patterns know only ASCII. Other characters become one that only wildcards and negations match.
+/// Replaces each non-ASCII character with DEL, since the patterns support only ASCII. Only
+/// wildcards and negated classes match that character.
 fn as_ascii(id: &str) -> String {
     id.replace(|sign: char| !sign.is_ascii(), "\x7f")
 }

@@ -58,6 +58,8 @@ pub(crate) async fn commit(
     Ok(response(&request, code).into())
 }
 
+/// Verifies that the transaction includes the group's partition of `__consumer_offsets`, or adds it
+/// from version 5 on. Errors of that partition become errors of the group coordinator.
 async fn verified_producer(
     ctx: &RequestContext,
     request: &TxnOffsetCommitRequest,

@@ -50,7 +50,9 @@ pub(super) fn fencing_code(code: ErrorCode, knows_producer_fenced: bool) -> Erro
     }
 }
 
-/// Sends a request to the transaction coordinator, with an unused producer id if it needs one.
+/// Sends a request that may bump a producer's epoch to the transaction coordinator, and returns the
+/// resulting id and epoch. If the coordinator needs a new producer id, this allocates one and sends
+/// the request again with it.
 pub(super) async fn bump_epoch<A>(
     ctx: &RequestContext,
     transactional_id: &str,
@@ -173,6 +175,7 @@ pub(crate) async fn init_producer_id(
     Ok(response.into())
 }
 
+/// Initializes a producer with a transactional id, and returns its producer id and epoch.
 async fn init_transactional(
     ctx: &RequestContext,
     id: &StrBytes,
@@ -187,6 +190,7 @@ async fn init_transactional(
     let current = Some(producer_epoch(request.producer_id, request.producer_epoch))
         .filter(|it| it.id.0 != NO_PRODUCER_ID);
     let transactions = &ctx.broker.transactions;
+    // If the coordinator has lost state, the new epoch must still exceed all that the logs contain.
     Box::pin(transactions.skip_lost_epochs(to_arc_str(id), current.is_none())).await?;
     let init = |unused_id| InitProducer {
         transactional_id: to_arc_str(id),
