@@ -62,8 +62,10 @@ struct CheckedRequest<'a, T> {
     remaining: Vec<(Resource, T)>,
 }
 
-/// Declares the handlers of an API on a broker and on a controller. The messages of both APIs have
-/// the same fields, but different types.
+/// Declares the handlers of one of the two APIs, whose messages have the same fields but different
+/// types. It defines `$forward` for a broker, `$execute` for a controller, and `$create`, which
+/// builds the response from the types in `$module`. `$check` checks the resources of a request, and
+/// `$event` is the request to the controller's state machine.
 macro_rules! handlers {
     ($request:ident, $response:ident, $module:ident, $create:ident, $check:ident, $forward:ident, $execute:ident, $event:ident) => {
         pub(crate) async fn $forward(
@@ -168,7 +170,7 @@ struct BrokerChange {
     target: BrokerTarget,
     /// All options of the target after the change.
     values: OptionValues,
-    /// The configuration that results from those of the options that have no placeholder.
+    /// The resulting configuration, without the options that refer to a config provider.
     config: BrokerConfig,
 }
 
@@ -210,7 +212,8 @@ async fn check_alter<'a>(
     check_resources(ctx, resources.collect(), check).await
 }
 
-/// Checks each resource with `check_resource`, which returns what the controller must still do.
+/// Checks each resource with `check_resource`, which returns what the controller must still do, or
+/// `None` if nothing is left. A resource that is listed twice is refused.
 async fn check_resources<'a, T, U>(
     ctx: &NodeContext,
     resources: Vec<(ResourceKey<'a>, T)>,
@@ -299,6 +302,7 @@ fn refusal_of_provided_values() -> Refusal {
     ))
 }
 
+/// The dynamic options of this broker or of all brokers, depending on `target`.
 fn changed_layer(layers: &mut ConfigLayers, target: BrokerTarget) -> &mut OptionValues {
     match target {
         BrokerTarget::Node => &mut layers.node.0,
@@ -350,6 +354,7 @@ fn check_changed_resource(
     }))
 }
 
+/// Checks one resource of AlterConfigs, whose `options` replace all present ones.
 fn check_replaced_resource(
     ctx: &NodeContext,
     (kind, name): ResourceKey<'_>,
@@ -381,8 +386,8 @@ fn check_replaced_resource(
     })
 }
 
-/// Whether this node checks the options of the node `name` against its own files. A controller does
-/// that for itself, since no broker can.
+/// Whether this node checks the options of the node `name` against its own files. A broker always
+/// does. A node that is only a controller does so for its own id, since no broker has its files.
 fn has_files_for(ctx: &NodeContext, name: &str) -> bool {
     let is_only_controller = !ctx.node.options.startup_config().roles.broker;
     ctx.session.kind == ListenerKind::Broker

@@ -33,7 +33,8 @@ use barnabas_security::acl::{self, Operation};
 
 /// The memory of one described option, with its synonyms, its documentation and their encoding.
 const ENTRY_BYTES: usize = 1024;
-/// The usual size of the description of a topic. Even a short one takes the time of this.
+/// The typical size of a topic's description. A shorter one counts as this size too, since it takes
+/// as long to build.
 const RESOURCE_BYTES: usize = 2 << 10;
 
 impl Refuse<AdminApis> for DescribeConfigsRequest {
@@ -62,7 +63,7 @@ pub(crate) async fn describe(
     let mut seen = HashSet::new();
     let mut topics = HashSet::new();
     let mut entries_left = limits.one_request / ENTRY_BYTES;
-    // The rest is for the refusals.
+    // The last eighth of the limit is kept for the error entries of the remaining resources.
     let mut bytes_left = limits.one_listing / 8 * 7;
     for resource in &request.resources {
         let name = &resource.resource_name;
@@ -71,7 +72,8 @@ pub(crate) async fn describe(
         if !seen.insert((resource.resource_type, name, keys)) {
             continue;
         }
-        // A topic has to exist, but a request can invent any number of other resources.
+        // The first description of a topic is exempt from `entries_left`, because a topic has to
+        // exist. A request can invent any number of other resources.
         let is_counted = kind_of(resource) != Some(ResourceType::Topic) || !topics.insert(name);
         let described = if (is_counted && entries_left == 0) || bytes_left == 0 {
             Err(invalid_request(

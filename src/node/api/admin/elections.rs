@@ -21,6 +21,7 @@ use barnabas_os::clock;
 use barnabas_protocol::error::{ErrorCode, Refusal};
 use barnabas_security::acl::Operation;
 
+/// The pause before an unclean election that waits for replicas is tried again.
 const RETRY_DELAY: Duration = Duration::from_millis(100);
 
 impl Refuse<AdminApis> for ElectLeadersRequest {
@@ -81,7 +82,8 @@ pub(crate) async fn elect(
         .into())
 }
 
-/// Repeats the unclean elections that wait for replicas to describe their logs.
+/// Completes the unclean elections in `results`. The controller answers REQUEST_TIMED_OUT while it
+/// still waits for replicas to describe their logs, so these are repeated until `timeout`.
 async fn complete_comparisons(
     ctx: &ControllerContext,
     results: &mut PartitionResultsByName<Result<(), Refusal>>,

@@ -11,7 +11,8 @@ use barnabas_metadata::image::configs::ResourceType;
 use barnabas_os::{net, tasks};
 use barnabas_protocol::error::{ErrorCode, Refusal};
 
-/// Reads the files of new listeners and the changed stores of others, and tries the new ports.
+/// Checks the listeners of the configuration `next` without changing any: it loads the security
+/// files of new listeners and the changed key and trust stores of others, and binds the new ports.
 pub(super) async fn check_listeners(
     ctx: &NodeContext,
     next: Arc<BrokerConfig>,
@@ -26,7 +27,7 @@ pub(super) async fn check_listeners(
     if added.is_empty() && tls.is_empty() {
         return Ok(());
     }
-    // A listener that is removed frees its port first.
+    // A port that a present listener uses is not tried: that listener frees it when it is removed.
     for new in added
         .iter()
         .filter(|new| old.iter().all(|it| it.port != new.port))
@@ -51,7 +52,8 @@ pub(super) async fn check_listeners(
         .map_err(refusal)
 }
 
-/// Refuses values for listeners that a client sends to a controller, where no broker checks them.
+/// Refuses listener options that a client sends directly to a controller. They must be checked
+/// against the files of the broker, which the controller does not have.
 pub(super) fn refuse_at_controller<'a>(
     resource_type: i8,
     mut names: impl Iterator<Item = &'a str>,

@@ -139,7 +139,8 @@ impl LoggerLevels {
     }
 
     /// Returns the log level of a module, from the loggers that correspond to it. A logger with a
-    /// level of its own precedes one that inherits; among equals, the most verbose one counts.
+    /// level of its own comes first, then the one that inherits from the ancestor with the longest
+    /// name. Among equals, the most verbose level counts.
     fn level_of_module(&self, module: &str) -> Option<LogLevel> {
         let loggers = names::all().filter(|name| module_of(name) == Some(module));
         let levels = loggers.filter_map(|logger| {
@@ -234,6 +235,7 @@ fn parse_change(change: &LevelChange<'_>) -> Result<(&'static str, Option<NamedL
         let message = format!("{what} is not allowed for the BROKER_LOGGER resource");
         Err(invalid_request(message))
     };
+    // The codes of AlterConfigOp.OpType: 0 is SET, and 1 is DELETE.
     match change.operation {
         0 => {
             let known = find_logger(logger)?;

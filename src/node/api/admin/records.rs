@@ -77,6 +77,7 @@ pub(crate) async fn delete(
         started.push((topic, partitions));
     }
     ctx.requester().log(changes);
+    // The new log start offsets are made durable. `unsynced` has the partitions where that failed.
     let deleted = started.iter().flat_map(|it| &it.1);
     let deleted = deleted
         .filter_map(|(_, it)| Some(it.as_ref().ok()?.0.clone()))
@@ -104,7 +105,8 @@ pub(crate) async fn delete(
     Ok(response.into())
 }
 
-/// Deletes the records of the leader. Returns the log start offset that followers have to reach.
+/// Moves the leader's log start offset, and adds the change to `changes` for the audit log. Returns
+/// the log start offset that followers have to reach.
 async fn delete_records_before(
     ctx: &RequestContext,
     topic: &str,

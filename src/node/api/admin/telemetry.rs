@@ -47,8 +47,8 @@ pub(crate) async fn get_subscriptions(
         .with_accepted_compression_types(CODECS.map(|codec| codec as i8).into())
         .with_push_interval_ms(subscription.interval_ms)
         .with_telemetry_max_bytes(ctx.node.options.startup_config().telemetry_max_bytes)
-        // Kafka always asks for deltas. Prometheus needs totals, and those of the client itself
-        // stay right after a refused push, a new connection and a change of brokers.
+        // Kafka always asks for deltas, but Prometheus needs totals. Totals that the client
+        // computes stay correct after a refused push, a new connection or a change of brokers.
         .with_delta_temporality(!ctx.node.serves_metrics())
         .with_requested_metrics(metrics.collect());
     Ok(response.into())

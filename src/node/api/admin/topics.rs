@@ -60,7 +60,8 @@ fn carries_topic_states(version: i16) -> bool {
     version >= 6
 }
 
-/// The quota of a request whose API can refuse topics for it from version `strict_since` on.
+/// The client's quota for creating and deleting partitions. From version `strict_since` on, topics
+/// beyond the quota are refused; older versions are only delayed.
 fn mutation_quota(ctx: &ControllerContext, strict_since: i16) -> MutationQuota {
     let throttle = ctx.throttle.as_ref();
     let quota = throttle.map(|it| it.mutation_quota(ctx.version >= strict_since));
@@ -117,6 +118,7 @@ pub(crate) async fn create(
     let new = topics.clone().filter(|it| {
         !ctx.image().is_own_topic(&it.name) && ctx.image().topics.topic_by_name(&it.name).is_none()
     });
+    // With -1, a topic has either explicit assignments or the default number of partitions.
     let counts = new.map(|it| match it.num_partitions {
         -1 => it.assignments.len().max(default.try_into().unwrap_or(0)),
         count => count.try_into().unwrap_or(0),
@@ -148,8 +150,8 @@ pub(crate) async fn create(
         .into())
 }
 
-/// Whether a broker creates internal topics. A pause of its connection would delay the requests that
-/// it forwards for other clients.
+/// Whether a broker is creating internal topics. Such a request is exempt from quotas, because a
+/// pause of the broker's connection would delay the requests that it forwards for other clients.
 fn is_for_own_topics(ctx: &ControllerContext, request: &CreateTopicsRequest) -> bool {
     matches!(ctx.origin, RequestOrigin::Connection)
         && request
@@ -159,6 +161,7 @@ fn is_for_own_topics(ctx: &ControllerContext, request: &CreateTopicsRequest) -> 
         && ctx.may_quietly(Operation::ClusterAction, Resource::Cluster)
 }
 
+/// Refuses `count` new partitions if the node's memory is too short for this client to add them.
 fn admit_partitions(ctx: &ControllerContext, count: usize) -> Result<(), Refusal> {
     match count.min(u32::MAX as usize) {
         0 => Ok(()),
@@ -292,8 +295,9 @@ pub(crate) async fn delete(
         .into())
 }
 
-/// Separates the topics that the client may delete, or that are invalid, from all others. These must
-/// not reach the controller, which may have created one of them by then.
+/// Splits topics into those for the controller, which the client may delete or which are invalid,
+/// and the refused ones. A topic that is refused as missing must not reach the controller, which
+/// may have created it by then.
 async fn authorize_deletions(
     ctx: &ControllerContext,
     topics: Vec<TopicNameOrId>,
@@ -317,8 +321,9 @@ async fn authorize_deletions(
     (allowed, refused)
 }
 
-/// Returns the name that the client may know of a topic that it may not delete, and the error. A
-/// deletion by name also needs the permission to describe (`ControllerApis.deleteTopics`).
+/// Returns `None` if a deletion may go to the controller. Otherwise returns the topic's name, if
+/// the client may learn it, and the error. A deletion by name also needs the permission to describe
+/// (`ControllerApis.deleteTopics`).
 fn refused_deletion(
     ctx: &ControllerContext,
     image: &MetadataImage,

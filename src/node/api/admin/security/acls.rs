@@ -50,7 +50,7 @@ macro_rules! acl_filter {
     };
 }
 
-/// A request with codes of ACLs.
+/// A request whose ACLs or filters contain numeric codes that must not be 0 (UNKNOWN).
 pub(crate) trait AclRequest: Request {
     /// The types of resource and pattern, the operation and the permission of each entry.
     fn codes(&self) -> impl Iterator<Item = [i8; 4]>;
@@ -176,6 +176,7 @@ pub(crate) async fn create(
     authorize_change(&ctx)?;
     let mut acls: Vec<Acl> = request.creations.iter().map(new_acl).collect();
     refuse_filter_codes(&ctx, &acls)?;
+    // Only valid ACLs go to the controller. Its results are then merged with `checks` in order.
     let checks: Vec<_> = acls.iter().map(check_resource_name).collect();
     acls.retain(|acl| check_resource_name(acl).is_ok());
     let created = ctx.send_to_controller(CreateAcls { acls }).await;
@@ -283,7 +284,8 @@ fn refused_filter(refusal: &Refusal) -> DeleteAclsFilterResult {
         .with_error_message(specific_error_message(refusal))
 }
 
-/// Without an authorizer, nothing would enforce new ACLs, and anybody could delete stored ones.
+/// Requires Alter on the cluster, and an authorizer. Without one, nothing would enforce new ACLs,
+/// and anybody could delete stored ones.
 fn authorize_change(ctx: &NodeContext) -> Result<(), Refusal> {
     ctx.authorize_on_cluster(Operation::Alter)?;
     match ctx.node.authorizer {

@@ -55,7 +55,8 @@ pub(crate) async fn describe(
         .into())
 }
 
-/// The order of Kafka's hash map. The protocol promises none, but tests of clients rely on it.
+/// The order in which Kafka lists quotas, which comes from its hash map. The protocol promises no
+/// order, but the tests of clients rely on this one.
 const KEY_ORDER: [&str; 4] = [
     "request_percentage",
     "producer_byte_rate",
@@ -216,7 +217,7 @@ pub(crate) async fn alter(
         .into())
 }
 
-/// If an entity has a type twice, the last name counts.
+/// Converts an entry of a request. If an entity has a type twice, the last name counts.
 async fn to_alteration(entry: &RequestedEntry) -> QuotaAlteration {
     let mut entity = QuotaEntity::new();
     for part in &entry.entity {
@@ -236,7 +237,8 @@ async fn to_alteration(entry: &RequestedEntry) -> QuotaAlteration {
     }
 }
 
-/// Text that cannot be a host name is not passed to the resolver.
+/// Whether `name` is an IP address or a host name that resolves. Text that cannot be a host name is
+/// not passed to the resolver.
 async fn is_address_or_host(name: &str) -> bool {
     let is_allowed = |c: char| c.is_ascii_alphanumeric() || matches!(c, '.' | '-' | '_');
     parse_address(name).is_some()

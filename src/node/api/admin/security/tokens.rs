@@ -282,7 +282,8 @@ fn type_and_name(principal: &str) -> (StrBytes, StrBytes) {
     (to_str_bytes(kind), to_str_bytes(name))
 }
 
-/// Refuses a client that has not authenticated, or has with a token (KafkaApis.allowTokenRequests).
+/// Refuses a client that is unauthenticated or has logged in with a token
+/// (KafkaApis.allowTokenRequests).
 fn check_client(ctx: &NodeContext) -> Result<(), ErrorCode> {
     check_login(ctx)?;
     let is_authenticated = match ctx.node.options.listener_protocol(&ctx.session.listener) {
@@ -297,7 +298,8 @@ fn check_client(ctx: &NodeContext) -> Result<(), ErrorCode> {
     Ok(())
 }
 
-/// The listener of a forwarded request says nothing about its client, so it may have any protocol
+/// Like `check_client`, on a controller. A forwarded request arrives on the broker's connection,
+/// whose protocol is irrelevant, so only a token login is refused
 /// (ControllerApis.allowTokenRequests).
 fn check_client_of_controller(ctx: &ControllerContext) -> Result<(), ErrorCode> {
     match ctx.origin {
