@@ -30,6 +30,7 @@ impl Refuse<ClusterApis> for RestoreRecordsRequest {
     }
 }
 
+/// Passes a message from the coordinator of the backup to this broker's backup.
 pub(crate) async fn backup_message(
     ctx: RequestContext,
     request: Arc<BackupMessageRequest>,
@@ -59,7 +60,8 @@ pub(crate) async fn backup_message(
     .into())
 }
 
-/// An operator sends this on any listener. It only reaches a topic that was prepared for it.
+/// Appends restored records to a partition. An operator may send this on any listener, so it
+/// accepts only a topic that is marked as being restored.
 pub(crate) async fn restore_records(
     ctx: RequestContext,
     request: Arc<RestoreRecordsRequest>,
@@ -89,7 +91,7 @@ pub(crate) async fn restore_records(
     Ok(PrivateResponse::default().into())
 }
 
-/// The sender repeats a request after any fault of a partition.
+/// Converts a fault. That of a partition gets the code after which the sender tries again.
 fn refusal(fault: Fault) -> Refusal {
     let code = if matches!(fault, Fault::Partition(_)) {
         ErrorCode::NotLeaderOrFollower

@@ -65,7 +65,7 @@ pub(crate) async fn describe_quorum(
     ctx: ControllerContext,
     request: Arc<DescribeQuorumRequest>,
 ) -> Result<Reply<DescribeQuorumResponse>, Refusal> {
-    // The broker of this node asks in order to prove that its metadata is current.
+    // This node's own broker needs no permission. It asks to check that its metadata is current.
     if !matches!(ctx.origin, RequestOrigin::ThisNode) {
         ctx.authorize(Operation::Describe, Resource::Cluster)?;
     }
@@ -161,6 +161,7 @@ fn replica_state(version: i16, voter: &ReplicaProgress) -> ReplicaState {
     state
 }
 
+/// Returns a voter with its listeners.
 fn voter_node(ctx: &ControllerContext, quorum: &QuorumDescription, id: NodeId) -> Node {
     let node = Node::default().with_node_id(BrokerId(id.0));
     let address = quorum.addresses.iter().find(|(voter, _)| *voter == id);
@@ -171,7 +172,8 @@ fn voter_node(ctx: &ControllerContext, quorum: &QuorumDescription, id: NodeId) -
         .endpoints
         .controller_names
         .first();
-    // Several voters are listed as they reach each other, also those that have never registered.
+    // With several voters, each is listed with the address at which the others reach it. That also
+    // covers a voter that has never registered.
     if quorum.voters.len() > 1
         && let Some(((_, address), name)) = address.zip(name)
     {

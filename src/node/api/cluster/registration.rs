@@ -76,7 +76,8 @@ pub(crate) async fn register_broker(
             .unwrap_or_default(),
     };
     let epoch = ctx.controller.active.send(registration).await;
-    // The response has no field for the reason. The two exceptions are part of a normal start.
+    // The response has no field for the reason, so it is logged. The two excepted errors are part
+    // of a normal start.
     if let Err(refusal) = &epoch
         && ![ErrorCode::NotController, ErrorCode::StaleBrokerEpoch].contains(&refusal.code)
     {
@@ -165,7 +166,7 @@ pub(crate) async fn heartbeat(
     }))
 }
 
-/// Negative ids mean "no node" in the metadata.
+/// Refuses a negative id, which stands for "no node" in the metadata.
 fn node_id(id: i32) -> Result<NodeId, ErrorCode> {
     (id >= 0)
         .then_some(NodeId(id))

@@ -17,7 +17,8 @@ impl Refuse<ClusterApis> for RegistryMessageRequest {
     }
 }
 
-/// A message names the principal of its request, so the audit log also names the sender of a change.
+/// Passes a message from another broker's schema registry to this one. The message names the
+/// principal of its request, so the audit log also records the sender of a change.
 pub(crate) async fn registry_message(
     ctx: RequestContext,
     request: Arc<RegistryMessageRequest>,

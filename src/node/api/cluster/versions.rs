@@ -71,7 +71,8 @@ fn response(
             })
         });
     }
-    // As with a Kafka that has no receiver for them, clients then send no requests for telemetry.
+    // Without metrics, the telemetry APIs are not listed, so clients push nothing. Kafka does the
+    // same if it has no receiver for them.
     let served = ctx
         .node
         .apis
@@ -83,6 +84,9 @@ fn response(
         .with_supported_features(supported_features(ctx.version))
         .with_finalized_features(finalized_features(ctx))
         .with_finalized_features_epoch(ctx.metadata.end_offset - 1);
+    // Two tagged fields exist only in Barnabas. With `PROCESS_CHECK`, a node that watches for the
+    // exit of this process checks that its connection really leads here. With `HAS_QUORUM`, a
+    // health check asks whether this node has contact with an active controller.
     let own_fields = &request.unknown_tagged_fields;
     if let Some(field) = own_fields.get(&tags::PROCESS_CHECK) {
         ctx.session.watches_exit.get_or_init(|| ());

@@ -27,7 +27,7 @@ use barnabas_security::audit::Change;
 /// The most characters of a wrong cluster id that a response repeats.
 const QUOTED_CHARS_MAX: usize = 255;
 
-/// Kafka's message beside no error.
+/// The error message that Kafka sends with a successful response.
 const SUCCESS: &str = ErrorCode::None.name();
 
 impl Refuse<ClusterApis> for AddRaftVoterRequest {
@@ -83,7 +83,9 @@ pub(crate) async fn remove_voter(
             let message = StrBytes::from_static_str(SUCCESS);
             RemoveRaftVoterResponse::default().with_error_message(Some(message))
         }
-        // Java's client would never ask again after a description of the quorum during the election.
+        // This leader was the voter to remove and has resigned, so its successor must get the
+        // request. It is forwarded from here, because the Java client would never retry if it
+        // described the quorum during the election.
         ChangeOutcome::HandedOver if matches!(ctx.origin, RequestOrigin::Connection) => {
             let channel = ctx.controller.route.channel();
             ctx.forward_on(&channel, &*request, ctx.version).await?
@@ -104,6 +106,7 @@ fn check_request(ctx: &ControllerContext, cluster_id: Option<&str>) -> Result<()
     Err(Refusal::new(ErrorCode::InconsistentClusterId, message))
 }
 
+/// Changes the set of voters, and writes the change to the audit log once it is committed.
 async fn change_voters(
     ctx: &ControllerContext,
     change: &VoterChange,
