@@ -1,5 +1,5 @@
 //! The options of Kafka's clients: their types, and which of them the tools apply. No option is
-//! dropped in silence: it has its effect, a warning names it, or the tool ends.
+//! dropped silently: it takes effect, causes a warning, or makes the tool fail.
 
 use crate::exception::Exception;
 use crate::registry_client::RegistryClient;
@@ -32,28 +32,31 @@ const CONSUMER: &[ClientKind] = &[ClientKind::Consumer];
 const SHARE: &[ClientKind] = &[ClientKind::ShareConsumer];
 const READERS: &[ClientKind] = &[ClientKind::Consumer, ClientKind::ShareConsumer];
 
+/// The type of an option's value, as in Kafka's `ConfigDef`.
 #[derive(Clone, Copy)]
 enum Type {
     Text,
     Boolean,
-    /// A number with its least value.
+    /// An integer with its minimum value.
     Int(i64),
     Long(i64),
     OneOf(&'static [&'static str]),
     OneOfAnyCase(&'static [&'static str]),
 }
 
+/// What the tools do with an option.
 #[derive(Clone, Copy)]
 enum Effect {
-    /// The tools apply it, or Kafka's tools replace it too.
+    /// The tools apply it, unless Kafka's tools override it too.
     Applied,
-    /// It only tunes Java's client. A warning names it, unless it has this value.
+    /// It only tunes Java's client, and causes a warning unless it has this value.
     Tuning(&'static str),
     /// It changes the result and needs Java, so any value ends the tool.
     Impossible,
 }
 
-/// The first row with the name and the client applies.
+/// Each row has an option's name, the clients that have it, its type and its effect. The first row
+/// that matches both the name and the client applies.
 #[rustfmt::skip]
 const OPTIONS: &[(&str, &[ClientKind], Type, Effect)] = &[
     ("acks", PRODUCER, OneOf(&["all", "-1", "0", "1"]), Applied),
@@ -141,7 +144,7 @@ const OPTIONS: &[(&str, &[ClientKind], Type, Effect)] = &[
     ("value.serializer", PRODUCER, Text, Applied),
 ];
 
-/// The beginnings of further names that the table of a node's options lacks.
+/// Prefixes of valid option names that are not in the table of broker options.
 const KNOWN_PREFIXES: [&str; 2] = ["config.providers.", "sasl.oauthbearer.header."];
 
 /// Checks the values of a client's options, and warns of those that have no effect.
@@ -182,7 +185,8 @@ pub(crate) fn check(client: ClientKind, given: &[(&str, &str)]) -> Result<(), Ex
     Ok(())
 }
 
-/// Nodes have the options `ssl.*` and `sasl.*` of clients, and one tool reads the file of a node.
+/// Whether a name that is not in `OPTIONS` is valid anyway. Clients share `ssl.*` and `sasl.*` with
+/// brokers, and one tool reads a broker's configuration file.
 fn is_of_connection_or_node(name: &str) -> bool {
     name == "sasl.mechanism"
         || find_option(name).is_some()
@@ -205,7 +209,7 @@ pub fn unsupported(name: &str, value: &str) -> Exception {
 }
 
 impl Type {
-    /// The error is the reason in Kafka's words.
+    /// Validates a value. The error is the reason, worded as in Kafka.
     fn check(self, value: &str) -> Result<(), String> {
         let at_least = |number: Option<i64>, least, class| match number {
             None => Err(format!("Not a number of type {class}")),

@@ -1,4 +1,5 @@
-//! The cluster and the client's file for a command line that names none.
+//! The defaults for the bootstrap servers and the client properties file, which apply if the
+//! command line omits them.
 
 use crate::files::read_properties;
 
@@ -20,14 +21,16 @@ pub fn command_config() -> Option<String> {
     variable(CONFIG_VARIABLE)
 }
 
-/// The brokers, if the command line has none. `file` is the client's file that it names.
+/// The bootstrap servers for a command line that names none. `file` is the client properties file
+/// from the command line.
 ///
-/// That file comes before the variable, since its login belongs to its own cluster.
+/// That file takes precedence over the environment variable, because its credentials belong to the
+/// cluster that it names.
 pub fn bootstrap_server(file: Option<&str>) -> String {
     named_server(file).unwrap_or_else(|| LOCAL_SERVER.to_owned())
 }
 
-/// The same without the last resort.
+/// Like `bootstrap_server`, but without the fallback to `localhost:9092`.
 pub fn named_server(file: Option<&str>) -> Option<String> {
     // The tool reports an unreadable file when it connects.
     let of_file = |file: &str| {
@@ -39,6 +42,7 @@ pub fn named_server(file: Option<&str>) -> Option<String> {
     named.or_else(|| of_file(&command_config().filter(|_| file.is_none())?))
 }
 
+/// Reads an environment variable. An empty one counts as unset.
 fn variable(name: &str) -> Option<String> {
     let value = std::env::var_os(name).filter(|it| !it.is_empty())?;
     Some(value.to_string_lossy().into_owned())

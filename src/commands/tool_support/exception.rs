@@ -1,4 +1,7 @@
 //! Errors with the names and messages that Kafka's tools print.
+//!
+//! A tool runs either as Kafka's script (`kafka-topics.sh`) or under its short name (`barnabas
+//! topics`). Under the short name, errors are "plain": they show no Java class.
 
 use std::borrow::Cow;
 use std::fmt;
@@ -200,12 +203,14 @@ impl Exception {
         &self.class
     }
 
-    /// Whether a request has failed, and not the setup of the client or the tool itself.
+    /// Whether the exception comes from a failed request, rather than from the setup of the client
+    /// or from the tool itself.
     pub fn is_of_request(&self) -> bool {
         self.class.starts_with("org.apache.kafka.common.errors.")
     }
 
-    /// The message that reaches the `main` of a tool. The error of a request is wrapped on its way.
+    /// The message that the `main` method of Kafka's tool sees. Java wraps the error of a request
+    /// in another exception, so that message includes the class.
     pub fn outer_message(&self) -> String {
         if self.is_of_request() {
             self.to_string()

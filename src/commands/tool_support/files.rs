@@ -20,7 +20,7 @@ fn unreadable(file: &str, why: &dyn std::fmt::Display) -> Exception {
     Exception::new("java.io.IOException", format!("{file}: {why}"))
 }
 
-/// Reads a properties file. The last line with a name counts.
+/// Reads a properties file. If a name occurs several times, its last value applies.
 pub(crate) fn read_properties(file: &str) -> Result<HashMap<String, String>, Exception> {
     let lines = properties::parse(&read_text(file)?).map_err(|why| unreadable(file, &why))?;
     Ok(lines.into_iter().map(|one| (one.name, one.value)).collect())

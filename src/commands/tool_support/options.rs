@@ -104,7 +104,7 @@ impl OptionSpec {
         self
     }
 
-    /// Whether the next word is the optional value of this option.
+    /// Whether `word`, which follows this option on the command line, is its optional value.
     fn takes(&self, word: &str) -> bool {
         let is_number = |value: &str| value.starts_with("Integer") || value.starts_with("Long");
         if self.value.is_some_and(is_number) {
@@ -118,6 +118,7 @@ impl OptionSpec {
 /// The options of a command line.
 pub struct Options {
     syntax: &'static Syntax,
+    /// The name and value of each option, in the order of the command line.
     given: Vec<(&'static str, Option<String>)>,
     invocation: Invocation,
 }
@@ -138,6 +139,7 @@ impl Syntax {
         let read = options.read(arguments);
         let is_connection =
             |it: &OptionSpec| matches!(it.name, "bootstrap-server" | "command-config" | "json");
+        // A tool that needs only a connection can run without arguments, using the defaults.
         let is_complete =
             invocation == Invocation::Command && self.options.iter().all(is_connection);
         if (arguments.is_empty() && !is_complete)
@@ -161,6 +163,7 @@ impl Syntax {
         Ok(options)
     }
 
+    /// Looks up an option by name. A former name resolves to the current option.
     fn find(&'static self, name: &str) -> Result<&'static OptionSpec, String> {
         let mut all = self.options.iter().chain([&HELP, &VERSION]);
         let Some(spec) = all.find(|known| known.name == name) else {
@@ -198,6 +201,7 @@ impl Syntax {
             .collect();
         rows.sort();
         let width = rows.iter().map(|(name, _)| name.len()).max().unwrap_or(0);
+        // Names get at most half of the width. A longer name is printed on its own line.
         let width = width.min(HELP_WIDTH / 2);
         let mut out = format!("{:width$}  Description\n", "Option");
         let _ = writeln!(out, "{:width$}  -----------", "------");
@@ -217,6 +221,7 @@ impl Syntax {
     }
 }
 
+/// Breaks a text at spaces into lines of at most `width` bytes. A longer word is not split.
 fn wrap(text: &str, width: usize) -> Vec<String> {
     let mut lines = vec![String::new()];
     for word in text.split(' ') {
@@ -244,6 +249,7 @@ pub fn key_values<'a>(
 }
 
 impl Options {
+    /// Parses `arguments` into `given`, and warns about each word that belongs to no option.
     fn read(&mut self, arguments: &[String]) -> Result<(), String> {
         let mut words = arguments.iter().peekable();
         let mut ignored = Vec::new();
@@ -282,7 +288,7 @@ impl Options {
             self.given.push((spec.name, value.map(str::to_owned)));
         }
         for word in ignored.into_iter().chain(words.skip(1)) {
-            // A word such as `password=...` may have lost its option.
+            // Hide what follows `=`: a stray word such as `password=...` may contain a secret.
             let shown = word.split_inclusive('=').next().unwrap_or_default();
             let rest = if shown.len() < word.len() { "..." } else { "" };
             warn!("The word '{shown}{rest}' belongs to no option, and is ignored");
@@ -290,6 +296,8 @@ impl Options {
         Ok(())
     }
 
+    /// Adds the default bootstrap servers and client properties file, if the tool connects to a
+    /// cluster and the command line omits them.
     fn add_defaults(&mut self) {
         if self.syntax.find("bootstrap-server").is_err() {
             return;
@@ -338,7 +346,8 @@ impl Options {
         given.map(|(name, value)| (*name, value.as_deref()))
     }
 
-    /// The value of an option as a number. Prints an error and returns the exit code if it is none.
+    /// Parses the value of an option as a number. If it is invalid, prints an error and returns the
+    /// exit code.
     pub fn number<N: std::str::FromStr>(&self, name: &str) -> Result<Option<N>, ExitCode> {
         self.parsed(name).map_err(|error| {
             outcome::report(error.message());
@@ -346,7 +355,7 @@ impl Options {
         })
     }
 
-    /// The same for a tool that prints its errors in its own way.
+    /// Like `number`, but returns the error instead of printing it.
     pub fn parsed<N: std::str::FromStr>(&self, name: &str) -> Result<Option<N>, Exception> {
         let parse = |text: &str| text.parse().map_err(|_| Exception::unparsable(name, text));
         self.value(name).map(parse).transpose()
@@ -388,8 +397,9 @@ impl Options {
         }
     }
 
-    /// Returns the name under which the command line has an option that Kafka 4.2 has renamed
-    /// (KIP-1147), and rejects both together. The names are in the order of Kafka's message.
+    /// Returns the name to look up for an option that Kafka 4.2 has renamed (KIP-1147): `first` if
+    /// it was given, and otherwise `second`. Rejects a command line that has both. Pass the names
+    /// in the order in which Kafka's error message lists them.
     pub fn either(
         &self,
         first: &'static str,

@@ -1,9 +1,9 @@
 //! How a tool reports a failure, which depends on the name by which it was started.
 //!
-//! Under its short name, a failure is a plain line `error: ...` on standard error, and the exit code
-//! is 1 even if the tool goes on with other groups, partitions or records. Under the name of Kafka's
-//! script, the words, the stream and the exit code are those of that script. A process runs one
-//! tool, so the state is global.
+//! Under its short name (`barnabas topics`), a failure is a plain line `error: ...` on standard
+//! error, and the exit code is 1 even if the tool goes on with other groups, partitions or records.
+//! Under the name of Kafka's script (`kafka-topics.sh`), the words, the stream and the exit code
+//! are those of that script. A process runs one tool, so the state is global.
 
 use std::fmt::Display;
 use std::process::ExitCode;

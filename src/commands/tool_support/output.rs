@@ -9,9 +9,11 @@ use std::process::ExitCode;
 use std::sync::LazyLock;
 use std::sync::atomic::{AtomicBool, Ordering};
 
+/// Set when standard output may carry only the command's result, such as a JSON document.
 static IS_STDOUT_RESERVED: AtomicBool = AtomicBool::new(false);
 
-/// The characters of a text that are layout, and that a terminal therefore gets unchanged.
+/// `LINES`, `SINGLE_LINE` and `CELL` list the control characters that are not escaped in each kind
+/// of text.
 const LINES: &[char] = &['\n', '\t'];
 const SINGLE_LINE: &[char] = &['\t'];
 const CELL: &[char] = &[];
@@ -32,12 +34,14 @@ impl Stream {
         }
     }
 
+    /// Whether the stream is a terminal. The answer is computed once per process.
     fn is_terminal(self) -> bool {
         static TERMINALS: LazyLock<[bool; 2]> =
             LazyLock::new(|| [io::stdout().is_terminal(), io::stderr().is_terminal()]);
         TERMINALS[self as usize]
     }
 
+    /// Escapes the control characters that are not in `layout`, if the stream is a terminal.
     fn shown(self, text: String, layout: &[char]) -> String {
         if self.is_terminal() {
             escape(&text, layout)
@@ -46,6 +50,7 @@ impl Stream {
         }
     }
 
+    /// Writes `text` and then `end`, and flushes. Returns whether the write succeeded.
     fn print(self, text: &dyn fmt::Display, layout: &[char], end: &str) -> bool {
         let text = self.shown(text.to_string(), layout) + end;
         let write = |out: &mut dyn Write| out.write_all(text.as_bytes()).and_then(|()| out.flush());
@@ -190,7 +195,7 @@ pub fn print_tab_table<const N: usize>(
     }
 }
 
-/// Fills a cell with spaces. It can be wider than a format string allows.
+/// Pads a cell with spaces. A format string is not used because it limits the width.
 pub fn pad_cell(cell: &str, width: usize) -> String {
     cell.to_owned() + &" ".repeat(width.saturating_sub(cell.chars().count()))
 }

@@ -16,13 +16,16 @@ const TIMEOUT: Duration = Duration::from_secs(30);
 const RESPONSE_BYTES_MAX: usize = 16 << 20;
 const PREFIX: &str = "schema.registry.";
 
+/// A pending request, which resolves to the HTTP status and the body of the response.
 type Called<'a> = Pin<Box<dyn Future<Output = Result<(u16, String), String>> + Send + 'a>>;
 
 pub struct RegistryClient {
     client: Client,
-    /// The first that accepts a connection is used.
+    /// The registry's addresses. A request goes to the first one that accepts a connection.
     urls: Vec<Url>,
+    /// `USER:PASSWORD` for basic authentication.
     user_info: Option<String>,
+    /// The bearer token, which is used only without `user_info`.
     token: Option<String>,
 }
 
@@ -34,6 +37,8 @@ impl RegistryClient {
             .any(|it| name.starts_with(it))
     }
 
+    /// Creates a client for comma-separated `urls`. Its properties may have the prefix
+    /// `schema.registry.`, and other properties are ignored.
     pub fn new(urls: &str, properties: &OptionValues) -> Result<Self, String> {
         let own = properties.iter().filter(|it| Self::has_property(it.0));
         let mut own: OptionValues = own
@@ -41,6 +46,7 @@ impl RegistryClient {
             .collect();
         let parse = |url: &str| {
             let url = Url::parse(url.trim()).ok()?;
+            // An unescaped `/` in a password moves the rest of it, with the `@`, into the path.
             let has_stray_password = url.path().contains('@');
             (["http", "https"].contains(&url.scheme()) && !has_stray_password).then_some(url)
         };
@@ -61,7 +67,7 @@ impl RegistryClient {
         } else {
             tls::client_config_without_trust()
         };
-        // Credentials go to no other server.
+        // Proxies and redirects are disabled, so that credentials reach no other server.
         let client = Client::builder()
             .tls_backend_preconfigured(tls.as_ref().clone())
             .no_proxy()
@@ -78,7 +84,8 @@ impl RegistryClient {
         })
     }
 
-    /// Returns the status and the body. The future is boxed, so that only this crate compiles it.
+    /// Sends a request for the path `target`, and returns the status and the body. The future is
+    /// boxed, so that only this crate compiles it.
     pub fn call(&self, method: &'static str, target: String, body: String) -> Called<'_> {
         Box::pin(async move {
             let mut failures = Vec::new();
@@ -116,6 +123,7 @@ impl RegistryClient {
     }
 }
 
+/// Reads the status and the body of a response, and fails beyond `RESPONSE_BYTES_MAX`.
 async fn read(url: &Url, mut response: Response) -> Result<(u16, String), String> {
     let mut bytes = Vec::new();
     while let Some(chunk) = response.chunk().await.map_err(|why| describe(url, why))? {

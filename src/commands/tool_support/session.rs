@@ -120,13 +120,13 @@ impl ClientProperties {
         value.unwrap_or(default)
     }
 
-    /// The same for a number that requests have as an `i32`.
+    /// Like `number`, for a value that the protocol carries as an `i32`. Larger values saturate.
     pub fn integer(&self, name: &str, default: i32) -> i32 {
         let value = self.number(name, default.unsigned_abs().into());
         value.try_into().unwrap_or(i32::MAX)
     }
 
-    /// The value of a checked property that is `true` or `false`.
+    /// The value of a boolean property. It is not validated here: all but `true` is false.
     pub fn boolean(&self, name: &str) -> Option<bool> {
         self.get(name).map(|it| it.eq_ignore_ascii_case("true"))
     }
@@ -155,7 +155,8 @@ impl ClientProperties {
         self.cluster_options_of(ClientKind::Admin, bootstrap_servers, client_id)
     }
 
-    /// The same for any kind of client.
+    /// Like `cluster_options`, for any kind of client. `client_id` applies unless the properties
+    /// set `client.id`.
     pub fn cluster_options_of(
         &self,
         client: ClientKind,
@@ -170,8 +171,8 @@ impl ClientProperties {
             .read_cluster_options(bootstrap_servers, client_id)
     }
 
-    /// Replaces the placeholders in the options of connections. Other options may be those of a node,
-    /// whose providers and files a tool does not need.
+    /// Resolves config provider placeholders (`${...}`) in the connection options. Other options
+    /// are left alone: they may be a broker's, whose providers and files a tool does not need.
     fn with_provided_values(&self) -> Result<Self, Exception> {
         let failed = |why: ConfigError| Exception::config(why.message);
         let given = self.0.clone().into_iter().collect();
@@ -186,6 +187,7 @@ impl ClientProperties {
         Ok(Self(resolved))
     }
 
+    /// Builds the connection options from properties that are already validated and resolved.
     fn read_cluster_options(
         &self,
         bootstrap_servers: &str,

@@ -47,11 +47,13 @@ pub struct Argument {
     pub value: Option<&'static str>,
     /// Whether all words up to the next argument are its values.
     takes_several: bool,
+    /// Validates one value, and returns the reason if it is invalid.
     check: fn(&str) -> Result<(), String>,
     presence: Presence,
     pub text: &'static str,
 }
 
+/// Whether an argument must be given, and whether it excludes others.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Presence {
     Optional,
@@ -125,6 +127,7 @@ impl Argument {
         self
     }
 
+    /// Makes all words up to the next argument the values of this one.
     pub const fn several(mut self) -> Self {
         self.takes_several = true;
         self
@@ -147,12 +150,14 @@ impl Argument {
         self
     }
 
+    /// Whether this argument and `other` must not be given together.
     fn excludes(&self, other: &Self) -> bool {
         matches!(self.presence, Presence::Exclusive | Presence::OneOf)
             && self.presence == other.presence
             && self.long != other.long
     }
 
+    /// The argument's names as error messages show them: `--long/-s`.
     fn names(&self) -> String {
         match self.short {
             "" => self.long.to_owned(),
@@ -183,6 +188,7 @@ pub struct Call {
     given: Given,
 }
 
+/// The parsed arguments in order, each with one value. The value of a flag is empty.
 type Given = Vec<(&'static Argument, String)>;
 
 impl Call {
@@ -236,7 +242,8 @@ impl Parser {
         })
     }
 
-    /// An error has the sub-command to which it belongs.
+    /// Parses the command line. An error carries the sub-command whose usage is to be printed, or
+    /// `None` for the usage of the whole tool.
     fn read(
         &self,
         words: &[String],
@@ -347,7 +354,7 @@ fn read_arguments(known: &'static [Argument], words: &mut VecDeque<String>) -> R
         };
         (argument.check)(&value).map_err(|why| invalid(&why))?;
         if argument.takes_several {
-            // As every argument, it replaces its earlier values.
+            // Like any repeated argument, it replaces its earlier values.
             if given
                 .extract_if(.., |(other, _)| other.long == argument.long)
                 .count()
@@ -369,7 +376,8 @@ fn read_arguments(known: &'static [Argument], words: &mut VecDeque<String>) -> R
     Ok(given)
 }
 
-/// Adds the brokers and the client's file, if `known` has these arguments and the command line not.
+/// Adds the default bootstrap servers and client properties file, if `known` declares these
+/// arguments and the command line omits them.
 fn add_defaults(known: &'static [Argument], given: &mut Given) {
     let declared = |long: &str| known.iter().find(|it| it.long == long);
     let Some(server) = declared("--bootstrap-server") else {
@@ -418,6 +426,7 @@ enum Inline<'a> {
     Attached(&'a str),
 }
 
+/// Splits a word into the argument that it names and whatever follows the name.
 fn split_word<'a>(
     known: &'static [Argument],
     word: &'a str,
@@ -427,6 +436,7 @@ fn split_word<'a>(
         None => (word, Inline::Nothing),
     };
     let long_names = known.iter().chain([&HELP]).map(|one| (one.long, one));
+    // A short name is a dash and one letter. Anything longer may abbreviate a long name.
     let named = if name.len() > 2 {
         complete("option", name, long_names)?
     } else {
@@ -445,7 +455,8 @@ fn find_short(known: &'static [Argument], name: &str) -> Option<&'static Argumen
     all.find(|one| !name.is_empty() && one.short == name)
 }
 
-/// Finds a command or an option by its name, or by a beginning that no other name has.
+/// Finds a command or an option by its name or by an unambiguous prefix. `kind` is the noun for the
+/// error message.
 fn complete<T: Copy>(
     kind: &str,
     word: &str,
@@ -454,6 +465,7 @@ fn complete<T: Copy>(
     let similar = named.filter(|(name, _)| !word.is_empty() && name.starts_with(word));
     let mut similar: Vec<(&str, T)> = similar.collect();
     similar.sort_by_key(|(name, _)| *name);
+    // An exact match sorts before the longer names that start with it.
     match similar[..] {
         [] => Ok(None),
         [(name, found), ..] if name == word || similar.len() == 1 => Ok(Some(found)),

@@ -27,7 +27,10 @@ pub fn parse_datetime(text: &str) -> Result<i64, Exception> {
     datetime_ms(&text).ok_or_else(|| failed(format!("Unparseable date: \"{text}\"")))
 }
 
+/// Converts a date with a time zone to milliseconds since 1970.
 fn datetime_ms(text: &str) -> Option<i64> {
+    // Groups 1 to 7 are the year, month, day, hour, minute, second and millisecond. Groups 8 and 9
+    // are the hours and minutes of the zone offset.
     let pattern = r"^(\d{1,6})-(\d+)-(\d+)T(\d+):(\d+):(\d+)\.(\d+)(?:Z|([+-]\d\d):?(\d\d)?)";
     let fields = Regex::new(pattern).ok()?.captures(text)?;
     let field = |index: usize| fields.get(index)?.as_str().parse::<i64>().ok();
@@ -105,6 +108,7 @@ fn take_part_ms(rest: &mut &str, unit: char, unit_ms: i64) -> Option<i64> {
 fn seconds_ms(text: &str) -> Option<i64> {
     let (seconds, decimals) = text.split_once(['.', ',']).unwrap_or((text, ""));
     let is_valid = decimals.len() <= 9 && decimals.bytes().all(|digit| digit.is_ascii_digit());
+    // The first three decimals, padded with zeros, are the milliseconds.
     let millis: i64 = format!("{decimals:0<3}").get(..3)?.parse().ok()?;
     let sign = if seconds.starts_with('-') { -1 } else { 1 };
     let seconds_ms = seconds.parse::<i64>().ok()?.checked_mul(1000)?;
@@ -116,6 +120,7 @@ pub fn format_datetime(pattern: &str, ms: i64) -> Result<String, Exception> {
     let time = DateTime::from_timestamp_millis(ms).unwrap_or_default();
     let mut out = String::new();
     for (place, part) in pattern.split('\'').enumerate() {
+        // Odd parts were between quotes, and are literal text. An empty one stands for a quote.
         if place % 2 == 1 {
             out.push_str(if part.is_empty() { "'" } else { part });
             continue;

@@ -25,6 +25,7 @@ pub enum Entry {
     Subcommands(Parser, Main<Call>),
 }
 
+/// The main function of a tool, which receives its parsed command line.
 type Main<A> = fn(A) -> Running;
 
 /// The execution of a tool.
