@@ -8,7 +8,7 @@ use barnabas_tool_support::session::ClientProperties;
 
 /// How to reach a cluster.
 pub struct Access<'a> {
-    /// Without them, and without the file of the client, the defaults of all tools apply.
+    /// If this or `command_config` is `None`, the default that all tools share applies.
     pub bootstrap_servers: Option<&'a str>,
     pub command_config: Option<&'a str>,
     pub client_id: &'a str,

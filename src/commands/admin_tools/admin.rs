@@ -39,7 +39,7 @@ pub(super) async fn connect(
     connect_to(bootstrap, properties, "adminclient-1").await
 }
 
-/// The same for a tool with other options.
+/// Like `connect`, for a tool that determines its bootstrap addresses and client id itself.
 pub(super) async fn connect_to(
     bootstrap: Bootstrap<'_>,
     properties: &ClientProperties,
@@ -82,16 +82,18 @@ impl From<ClientFailure> for Exception {
     }
 }
 
+/// Wraps an error in an `ExecutionException`, as Java's admin client does for a failed request.
 pub(super) fn request_error(error: impl Into<Exception>) -> Exception {
     error.into().wrap(EXECUTION_EXCEPTION)
 }
 
+/// Converts an error from a response into the exception for its error code.
 pub(super) fn exception(refusal: impl Into<Refusal>) -> Exception {
     let refusal = refusal.into();
     Exception::from_code(refusal.code.code(), refusal.message.as_deref())
 }
 
-/// Returns the first error of a call about several things.
+/// Returns the first error of a call that has one outcome for each of its items.
 pub(super) fn all_succeeded(called: Result<Vec<Outcome>, ClientError>) -> Result<(), Exception> {
     called?.into_iter().collect::<Outcome>().map_err(exception)
 }
@@ -101,7 +103,8 @@ pub(super) fn finish(result: Result<(), Exception>) -> ExitCode {
     match result {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
-            // An error after the failures of single partitions or features only counts them.
+            // If failures of single partitions or features were already reported, this error is
+            // only their summary, and is not printed.
             if !outcome::has_failed() {
                 outcome::report(error.summary());
             }

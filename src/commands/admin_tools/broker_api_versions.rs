@@ -1,4 +1,7 @@
 //! `barnabas broker-api-versions`: lists the APIs of each broker, as `kafka-broker-api-versions.sh`.
+//!
+//! Errors are "plain" (`outcome::is_plain`) when the tool runs under its short name, as
+//! `barnabas NAME`. Under the name of Kafka's script, they are reported as that script does.
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
@@ -128,7 +131,7 @@ const CLIENT_APIS: &[Api] = &[
     api(92, "DeleteShareGroupOffsets", 0, 0),
 ];
 
-/// Those that are new or have more versions in Kafka 4.4.
+/// The APIs that are new or have more versions in Kafka 4.4.
 const NEWER_APIS: &[Api] = &[
     api(2, "ListOffsets", 1, 11),
     api(18, "ApiVersions", 0, 5),
@@ -240,7 +243,7 @@ async fn node_json(admin: &mut Admin, node: &Node) -> Value {
     json_output::merged(json_output::node(node), json!({ "apis": apis }))
 }
 
-/// The error of Kafka's tool if no server responds.
+/// Converts a connection error into the error that Kafka's tool prints if no server responds.
 fn no_broker_error(error: Exception, servers: &str) -> Exception {
     let has_port = |server: &&str| {
         let port = server.rsplit_once(':').map(|(_, port)| port);
@@ -253,6 +256,7 @@ fn no_broker_error(error: Exception, servers: &str) -> Exception {
     if !error.is(ErrorCode::RequestTimedOut) {
         return error;
     }
+    // Java's client gives the bootstrap servers the node ids -1, -2 and so on.
     let servers = servers.split(',').zip(1..);
     let nodes: Vec<String> = servers
         .map(|(server, number)| format!("{server} (id: -{number} rack: null isFenced: false)"))

@@ -94,6 +94,7 @@ async fn execute(call: &Call) -> Result<(), Exception> {
         ));
     }
     let mut admin = admin::connect(call, &properties).await?;
+    // Only the two sub-commands that unregister a node have `--id`.
     if let Some(id) = call.number(ID.long) {
         let (role, unregistered) = match call.command.name {
             "unregister-controller" => ("Controller", admin.unregister_controller(id).await),
@@ -125,6 +126,7 @@ fn print_endpoints(nodes: &[Node], kind: EndpointType) {
     let hosts = nodes.iter().map(|node| node.host.chars().count());
     let racks = nodes.iter().filter_map(|node| node.rack.as_ref());
     let racks = racks.map(|rack| rack.chars().count());
+    // The host and rack columns fit their longest value, or have a fixed width if there is none.
     let host = hosts.max().unwrap_or(100);
     let rack = racks.max().unwrap_or(10);
     let mut widths = [10, host, 10, rack, 10, 15].map(Width::Fixed).to_vec();

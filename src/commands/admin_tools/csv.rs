@@ -1,5 +1,5 @@
-//! Splits tables as programs and spreadsheets save them: with commas, semicolons or tabs, with
-//! quotes, and with any end of lines.
+//! Parses CSV as programs and spreadsheets save it: with commas, semicolons or tabs, with quotes,
+//! and with any line endings.
 
 const SEPARATORS: [char; 3] = [',', ';', '\t'];
 
@@ -19,8 +19,9 @@ pub(crate) struct Mistake {
     pub(crate) cause: String,
 }
 
-/// Returns what `interpret` makes of the rows, with the first separator for which it succeeds. The
-/// error is that for the separator that has got furthest, or else for the most frequent one.
+/// Splits the text into rows and passes them to `interpret`. The separators are tried from the most
+/// frequent one on, until `interpret` succeeds. If all fail, the error on the latest line is
+/// returned, and in a tie that of the more frequent separator.
 pub(crate) fn parse<T>(
     text: &str,
     interpret: impl Fn(Vec<Row>) -> Result<T, Mistake>,
@@ -47,7 +48,7 @@ pub(crate) fn parse<T>(
         })
 }
 
-/// Reads Excel's first line `sep=;`, and returns the other lines too.
+/// Reads Excel's optional first line `sep=;`, and returns the separator and the remaining text.
 fn declared_separator(text: &str) -> Option<(char, &str)> {
     let (first, rest) = text.split_once('\n')?;
     let (name, value) = first.trim_matches('"').split_once('=')?;
@@ -56,6 +57,7 @@ fn declared_separator(text: &str) -> Option<(char, &str)> {
     (name.eq_ignore_ascii_case("sep") && is_alone).then_some((separator, rest))
 }
 
+/// Splits a text into its non-empty rows. `line` is the number of the text's first line.
 fn split(mut text: &str, separator: char, mut line: usize) -> Result<Vec<Row>, Mistake> {
     let mut rows = Vec::new();
     while !text.is_empty() {

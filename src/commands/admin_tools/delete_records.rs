@@ -1,5 +1,8 @@
 //! `barnabas delete-records`: deletes the records of partitions below an offset, as
 //! `kafka-delete-records.sh`.
+//!
+//! Errors are "plain" (`outcome::is_plain`) when the tool runs under its short name, as
+//! `barnabas NAME`. Under the name of Kafka's script, they are reported as that script does.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::ErrorKind;
@@ -65,7 +68,8 @@ async fn run(options: Options) -> ExitCode {
     )
 }
 
-/// For Kafka's script, an error of the cluster is the result of a partition, and no failure.
+/// Deletes the records and prints each partition's result. When run as Kafka's script, an error
+/// from the cluster is printed as the result of the partitions, and does not fail the tool.
 async fn execute(options: &Options, offsets: &Offsets) -> Result<(), String> {
     let connected = match admin::connect_with(options).await {
         Err(error) if outcome::is_plain() || !error.is_of_request() => {
@@ -116,7 +120,8 @@ fn read_offsets(file: &str) -> Result<Offsets, String> {
     parse_offsets(file, encoding::decode(&bytes).text)
 }
 
-/// Unlike Kafka, this refuses text after the document, which would be ignored in silence.
+/// Parses the file of offsets. Unlike Kafka, which silently ignores text after the JSON document,
+/// this rejects it.
 fn parse_offsets(file: &str, text: String) -> Result<Offsets, String> {
     let document = Document::parse(file, text, KEYS).map_err(|why| {
         if outcome::is_plain() {

@@ -175,8 +175,8 @@ enum Partitions {
 }
 
 impl Rule {
-    /// Parses `TOPICS`, `TOPICS:1`, `TOPICS:1-3`, `TOPICS:1-` or `TOPICS:-3`, without the end. An
-    /// empty expression stands for all topics.
+    /// Parses `TOPICS`, `TOPICS:1`, `TOPICS:1-3`, `TOPICS:1-` or `TOPICS:-3`. A range excludes its
+    /// end. `TOPICS` is a regular expression, and an empty one stands for all topics.
     fn parse(text: &str) -> Result<Self, Exception> {
         let invalid = || {
             let message = format!("Invalid rule specification: {text}");

@@ -13,7 +13,8 @@ pub(super) fn figure(figure: Figure) -> Value {
     }
 }
 
-/// A number with twelve digits, which hides rounding errors. A whole number has no point.
+/// Rounds to twelve significant digits, which hides floating-point errors. A whole number is
+/// written without a decimal point.
 pub(super) fn number(value: f64) -> Value {
     let rounded: f64 = format!("{value:.11e}").parse().unwrap_or(value);
     let whole = rounded.to_string().parse::<u64>();

@@ -1,7 +1,11 @@
 //! The JSON files that tools read, with the errors of Kafka's reader
 //! (org.apache.kafka.server.util.json). A file may have a byte order mark, and be in UTF-16.
 //!
-//! Kafka's errors name no place, and Kafka ignores unknown and repeated keys. Warnings add both.
+//! Kafka's errors give no position in the file, and Kafka silently ignores unknown and repeated
+//! keys. This module reports the position (the "place"), and warns about such keys.
+//!
+//! Errors are "plain" (`outcome::is_plain`) when the tool runs under its short name, as
+//! `barnabas NAME`. Under the name of Kafka's script, they are reported as that script does.
 
 use std::collections::BTreeSet;
 
@@ -16,7 +20,8 @@ use barnabas_tool_support::outcome;
 
 const LOGGER: &str = "barnabas::tools::json_file";
 
-/// The keys of a kind of file, beside `version`: that of its list, and those of each entry.
+/// The keys that a kind of file may have besides `version`: the key of its list, and the keys of
+/// each entry in that list.
 #[derive(Clone, Copy)]
 pub(super) struct Keys {
     pub(super) list: &'static str,
@@ -37,7 +42,8 @@ pub(super) struct Json<'a> {
     document: &'a Document,
 }
 
-/// Reads a file. The inner error has the place of a mistake in the syntax.
+/// Reads a file. The outer error is an unreadable file, and the inner one a syntax error with its
+/// position.
 pub(super) fn read(file: &str, keys: Keys) -> Result<Result<Document, String>, Exception> {
     let text = read_text(file).map_err(|cause| {
         let message = format!("Unable to read file {file}\nCaused by: {cause}");
@@ -79,11 +85,11 @@ impl Document {
     }
 }
 
-/// Describes the keys without effect, each at its first place.
+/// Returns a warning for each unknown or repeated key, once per key, with its position.
 fn ignored_keys(text: &str, keys: Keys) -> Vec<String> {
     let mut ignored = Vec::new();
     let mut named = BTreeSet::new();
-    // The keys so far of each object on the path.
+    // For each object on the current path, the keys seen in it so far.
     let mut seen: Vec<BTreeSet<String>> = Vec::new();
     json_places::walk(text, &mut |path, offset| {
         seen.resize(path.len(), BTreeSet::new());
@@ -112,12 +118,13 @@ fn ignored_keys(text: &str, keys: Keys) -> Vec<String> {
     ignored
 }
 
-/// The error of a tool whose message about invalid syntax names no place.
+/// The error for invalid JSON. `message` is Kafka's text, and `why` the cause with its position.
 pub(super) fn syntax_error(why: &str, message: &str) -> Exception {
     with_place(Exception::operation_failed(message), why)
 }
 
-/// Under the short name, the text with the place is the error. A script has it in its log.
+/// Adds `placed`, a message with a position, to an error. Under the tool's short name it replaces
+/// the error's message. When run as Kafka's script, it is logged as a warning.
 fn with_place(error: Exception, placed: &str) -> Exception {
     if !outcome::is_plain() {
         warn!("{placed}");
@@ -126,7 +133,7 @@ fn with_place(error: Exception, placed: &str) -> Exception {
 }
 
 impl<'a> Json<'a> {
-    /// A remark with the place of this value.
+    /// Prefixes `remark` with the file name and the position of this value.
     fn placed(self, remark: &str) -> String {
         let Document { file, text, value } = self.document;
         let wanted = json_places::path_to(value, self.value).unwrap_or_default();
@@ -140,6 +147,7 @@ impl<'a> Json<'a> {
         format!("{file}, {place}: {remark}")
     }
 
+    /// The error for a value that has the wrong type or lacks a field.
     fn mapping_error(self, message: String) -> Exception {
         let placed = self.placed(&message);
         let class = "com.fasterxml.jackson.databind.JsonMappingException";

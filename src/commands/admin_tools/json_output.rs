@@ -22,7 +22,8 @@ pub(crate) const ARGUMENT: Argument = Argument::flag("--json", "", HELP);
 
 static HAS_FAILED: AtomicBool = AtomicBool::new(false);
 
-/// Runs a tool of which only `actions` have a document. The list is empty for a tool without actions.
+/// Runs a tool's `main`, and handles `--json`, which is allowed only with one of `actions`. An
+/// empty list means that it is always allowed.
 pub(crate) async fn with_options(
     options: Options,
     actions: &[&str],
@@ -38,7 +39,7 @@ pub(crate) async fn with_options(
     exit_code(main(options).await)
 }
 
-/// Runs a tool in which the sub-commands with a document have [`ARGUMENT`].
+/// Like `with_options`, for a tool whose sub-commands declare `ARGUMENT` if they support JSON.
 pub(crate) async fn with_call(call: Call, main: impl AsyncFnOnce(Call) -> ExitCode) -> ExitCode {
     if call.has(ARGUMENT.long) {
         output::reserve_stdout();
@@ -54,11 +55,13 @@ fn exit_code(of_tool: ExitCode) -> ExitCode {
     }
 }
 
+/// Whether `--json` was given.
 pub(crate) fn is_wanted() -> bool {
     output::is_stdout_reserved()
 }
 
-/// Records a failure after which Kafka's tool ends with 0. The caller prints the reason.
+/// Makes the exit code 1 if `--json` was given, even where Kafka's tool exits with 0. The caller
+/// prints the reason.
 pub(crate) fn note_failure() {
     HAS_FAILED.store(true, Ordering::Relaxed);
 }
@@ -75,7 +78,8 @@ pub(crate) fn print_list(name: &str, items: impl IntoIterator<Item = Value>) {
     print(&json!({ name: Value::from_iter(items) }));
 }
 
-/// serde_json escapes only those controls that JSON forbids.
+/// Pretty-prints a document, and escapes every character that could control a terminal. serde_json
+/// alone escapes only those that JSON forbids.
 fn format(document: &Value) -> String {
     let mut out = String::new();
     for c in format!("{document:#}\n").chars() {
@@ -108,12 +112,12 @@ pub(crate) fn partitions(list: &[Partition]) -> Value {
     list.iter().map(partition).collect()
 }
 
-/// A text for which the protocol has an empty one in place of null.
+/// Maps the empty string, which the protocol uses in place of null, to `None`.
 pub(crate) fn non_empty(text: &str) -> Option<&str> {
     Some(text).filter(|it| !it.is_empty())
 }
 
-/// A number for which the protocol has -1 in place of null.
+/// Maps a negative number, which the protocol uses in place of null, to `None`.
 pub(crate) fn non_negative(number: impl Into<i64>) -> Option<i64> {
     Some(number.into()).filter(|it| *it >= 0)
 }

@@ -1,4 +1,4 @@
-//! Finds where the values of a JSON text stand, which the parser reports only for its own errors.
+//! Finds the positions of values in a JSON text. serde_json reports only those of syntax errors.
 
 use std::fmt::Write as _;
 
@@ -43,6 +43,7 @@ pub(super) fn walk(text: &str, visit: &mut dyn FnMut(&[Step], usize)) {
                 }
             }
         }
+        // The top-level value has ended, and any text after it is ignored.
         if path.is_empty() {
             return;
         }
@@ -50,6 +51,8 @@ pub(super) fn walk(text: &str, visit: &mut dyn FnMut(&[Step], usize)) {
     }
 }
 
+/// The length in bytes of the first token: a string with its quotes, a number or a literal, or a
+/// single punctuation or space character.
 fn token_length(text: &str) -> usize {
     if let Some(rest) = text.strip_prefix('"') {
         let mut is_escaped = false;
@@ -64,7 +67,7 @@ fn token_length(text: &str) -> usize {
     end.unwrap_or(text.len()).max(1)
 }
 
-/// The path to `wanted`, which is a part of `root`.
+/// The path to `wanted`, which must be a reference into `root`: values are compared by address.
 pub(super) fn path_to(root: &Value, wanted: &Value) -> Option<Vec<Step>> {
     if std::ptr::eq(root, wanted) {
         return Some(Vec::new());

@@ -1,4 +1,7 @@
 //! `barnabas leader-election`: elects preferred or unclean leaders, as `kafka-leader-election.sh`.
+//!
+//! Errors are "plain" (`outcome::is_plain`) when the tool runs under its short name, as
+//! `barnabas NAME`. Under the name of Kafka's script, they are reported as that script does.
 
 use super::admin::{self, ClientFailure, exception, request_error};
 use super::json_file::{self, Json, Keys, syntax_error};
@@ -117,7 +120,7 @@ fn check_options(options: &Options) -> Result<(), String> {
     }
 }
 
-/// `None` stands for all partitions.
+/// The partitions that the options select. `None` stands for all partitions.
 fn chosen_partitions(options: &Options) -> Result<Option<Vec<TopicPartition>>, Exception> {
     if let Some(file) = options.value("path-to-json-file") {
         return read_partitions(file).map(Some);
@@ -160,6 +163,8 @@ async fn elect(
     results.map_err(|error| ClientFailure::Request(error.into()))
 }
 
+/// Prints the results by outcome, and fails if any election has failed. `election` is the name of
+/// the election type.
 fn report(election: &str, results: Results) -> Result<(), Exception> {
     let mut elected = Vec::new();
     let mut unchanged = Vec::new();

@@ -1,5 +1,8 @@
 //! `barnabas log-dirs`: prints the replicas in the log directories of brokers, as
 //! `kafka-log-dirs.sh`.
+//!
+//! Errors are "plain" (`outcome::is_plain`) when the tool runs under its short name, as
+//! `barnabas NAME`. Under the name of Kafka's script, they are reported as that script does.
 
 use std::collections::BTreeSet;
 use std::process::ExitCode;

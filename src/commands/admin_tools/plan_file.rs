@@ -88,7 +88,8 @@ impl Plan {
         Ok(())
     }
 
-    /// Names the entries without effect, for the actions that accept such a plan.
+    /// Warns about partitions that are listed more than once, for the actions that accept such a
+    /// plan.
     pub(super) fn warn_of_repeated(&self) {
         if !self.repeated.is_empty() {
             let repeated = join(&self.repeated, ", ");

@@ -7,7 +7,8 @@ use tokio::signal::unix::{SignalKind, signal};
 
 use barnabas_os::signals::is_hangup_ignored;
 
-/// Installs the handlers at once. The future returns the exit code that shells use for the signal.
+/// Installs the signal handlers immediately. The future resolves at the first signal, to the exit
+/// code that shells use for it: 128 plus the signal's number.
 pub(super) fn stop_signal() -> Result<impl Future<Output = ExitCode>, String> {
     // Under `nohup`, a command must outlast its terminal.
     let hangup = (!is_hangup_ignored()).then_some(libc::SIGHUP);

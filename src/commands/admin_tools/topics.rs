@@ -1,4 +1,7 @@
 //! `barnabas topics`: lists, describes, creates, changes and deletes topics, as `kafka-topics.sh`.
+//!
+//! Errors are "plain" (`outcome::is_plain`) when the tool runs under its short name, as
+//! `barnabas NAME`. Under the name of Kafka's script, they are reported as that script does.
 
 use std::collections::BTreeSet;
 use std::process::ExitCode;
@@ -124,6 +127,7 @@ pub const TOOL: Tool = Tool::with_options(
 );
 
 const ACTIONS: [&str; 5] = ["create", "list", "alter", "describe", "delete"];
+/// The options that restrict `--describe` to partitions with a certain problem.
 const REPORTS: [&str; 4] = [
     "under-replicated-partitions",
     "under-min-isr-partitions",
@@ -131,6 +135,7 @@ const REPORTS: [&str; 4] = [
     "unavailable-partitions",
 ];
 
+/// The default of `--partition-size-limit-per-response`.
 const PARTITIONS_PER_RESPONSE: i32 = 2000;
 
 async fn run(options: Options) -> ExitCode {
@@ -355,6 +360,8 @@ fn parse_assignment(text: &str) -> Result<Vec<Vec<i32>>, Exception> {
 async fn matching_topics(admin: &mut Admin, options: &Options) -> Result<Vec<String>, Exception> {
     let filter = options.value("topic").map(topic_filter).transpose()?;
     let response = admin.metadata(None).await?;
+    // Under the tool's short name, `--exclude-internal` also hides topics that the metadata does
+    // not mark as internal, such as that of the schema registry.
     let is_ours =
         |name: &str| options.invocation() == Invocation::Command && is_internal_for_tools(name);
     let mut names: Vec<String> = response
@@ -368,6 +375,7 @@ async fn matching_topics(admin: &mut Admin, options: &Options) -> Result<Vec<Str
     Ok(names)
 }
 
+/// Fails if `--topic` has matched none of the cluster's topics, unless `--if-exists` is given.
 fn require_topics(topics: &[String], options: &Options) -> Result<(), Exception> {
     match options.value("topic") {
         Some(name) if !name.is_empty() && topics.is_empty() && !options.has("if-exists") => {
@@ -414,6 +422,7 @@ async fn delete(admin: &mut Admin, options: &Options) -> Result<(), Exception> {
     all_succeeded(admin.delete_topics(&names).await)
 }
 
+/// Describes topics, with at most `limit` partitions per response. Fails if any topic has an error.
 async fn describe_partitions(
     admin: &mut Admin,
     names: &[String],
@@ -481,7 +490,8 @@ async fn describe(admin: &mut Admin, options: &Options) -> Result<Vec<Value>, Ex
         let name = topic.name.clone();
         topic.partitions.sort_by_key(|partition| partition.index);
         if id.is_some() && !json_output::is_wanted() {
-            // Kafka's tool finds a topic by its id with a request that does not return these replicas.
+            // Kafka's tool looks up a topic id with a request that does not return the eligible
+            // leader replicas (ELR), so they are hidden here too.
             for partition in &mut topic.partitions {
                 partition.elr = None;
                 partition.last_known_elr = None;
@@ -537,6 +547,7 @@ fn topic_json(topic: &Topic, replicas: usize, config: &TopicConfig, partitions: 
     })
 }
 
+/// Describes a partition. If the reassignments (`all`) are unknown, their fields are `null`.
 fn partition_json(topic: &str, partition: &PartitionState, all: Option<&Reassignments>) -> Value {
     let change = all.map(|it| it.get(&(topic.to_owned(), partition.index)));
     json!({
@@ -551,7 +562,8 @@ fn partition_json(topic: &str, partition: &PartitionState, all: Option<&Reassign
     })
 }
 
-/// Parses a topic id as Kafka writes it: 16 bytes in base64 for URLs. The id of zeros selects none.
+/// Parses a topic id as Kafka writes it: 16 bytes in URL-safe base64. Returns `None` for the
+/// all-zero id, which counts as no id.
 fn parse_topic_id(text: &str) -> Result<Option<Uuid>, Exception> {
     // Java's decoder ignores the unused bits of the last character.
     let rules = GeneralPurposeConfig::new()
@@ -576,7 +588,7 @@ fn parse_topic_id(text: &str) -> Result<Option<Uuid>, Exception> {
     Ok((!id.is_nil()).then_some(id))
 }
 
-/// The name of the topic with an id; empty if there is none and the options allow that.
+/// The name of the topic with this id. If there is none, the name is empty with `--if-exists`.
 async fn topic_with_id(
     admin: &mut Admin,
     options: &Options,
@@ -595,6 +607,8 @@ async fn topic_with_id(
     }
 }
 
+/// Whether a partition has a problem that one of the given `REPORTS` options asks for. `replicas`
+/// is its replication factor, and `live` has the ids of the live brokers.
 fn is_reported(
     partition: &PartitionState,
     replicas: usize,
@@ -612,7 +626,8 @@ fn is_reported(
         || options.has("at-min-isr-partitions") && in_sync == config.min_insync_replicas
 }
 
-/// As in Kafka, a client that may not list reassignments gets a description without them.
+/// The reassignments in progress, or `None` if the client cannot list them. As in Kafka, the topics
+/// are then described without them.
 async fn reassignments(admin: &mut Admin) -> Result<Option<Reassignments>, Exception> {
     let ignored = [
         ErrorCode::ClusterAuthorizationFailed,

@@ -39,7 +39,7 @@ pub(super) fn groups(text: &str) -> Result<f64, String> {
 
 /// Parses the size of a record in bytes: `1000`, `1KB` or `1KiB`.
 pub(super) fn size(text: &str) -> Result<f64, String> {
-    // The length of a record has 31 bits.
+    // A record's length is a signed 32-bit number.
     in_range(byte_count(text)?, f64::from(i32::MAX), units::bytes)
 }
 
@@ -50,6 +50,7 @@ pub(super) fn byte_rate(text: &str) -> Result<f64, String> {
     in_range(rate, 1e15, units::bytes).map(f64::ceil)
 }
 
+/// Parses a size in bytes. Ambiguous units, such as `Mb` or a bare `M`, are rejected.
 fn byte_count(text: &str) -> Result<f64, String> {
     let (value, unit) = number_and_unit(text)?;
     if matches!(unit, "Kb" | "Mb" | "Gb") {
@@ -84,7 +85,8 @@ pub(super) fn ratio(text: &str) -> Result<f64, String> {
     };
     let raw = side(raw)?;
     let compressed = side(compressed)?;
-    // Kafka's clients report 2:1 as a compression rate of 0.5.
+    // Kafka's clients report 2:1 as a compression rate of 0.5, so a ratio below 1 is ambiguous. It
+    // is accepted only in the explicit form `0.5:1`.
     if raw < compressed && (compressed != 1.0 || !text.contains(':')) {
         return Err(format!(
             "the ratio is raw to compressed; write {}:1 if the data shrinks, or {}:1 if it grows",
@@ -127,6 +129,7 @@ pub(super) fn share(text: &str) -> Result<f64, String> {
     in_range(share, 1.0, units::percent)
 }
 
+/// The number of seconds in a unit of time. No unit means seconds.
 fn seconds_of(unit: &str) -> Result<f64, String> {
     Ok(match unit.to_ascii_lowercase().as_str() {
         "ms" => 0.001,
@@ -149,6 +152,7 @@ fn whole(text: &str) -> Result<f64, String> {
     }
 }
 
+/// Parses a count with an optional decimal multiplier, such as `20k`.
 fn scaled_count(text: &str) -> Result<f64, String> {
     let (value, unit) = number_and_unit(text)?;
     let factor = match unit.to_ascii_lowercase().as_str() {
@@ -171,6 +175,7 @@ fn number_and_unit(text: &str) -> Result<(f64, &str), String> {
     let digits = &text[..text.len() - unit.len()];
     let (whole, fraction) = digits.split_once('.').unwrap_or((digits, ""));
     let groups: Vec<&str> = whole.split([',', '_']).collect();
+    // Whether the first group of digits could be followed by a thousands separator.
     let may_lead = (1..=3).contains(&groups[0].len()) && !whole.starts_with('0');
     let is_grouped = may_lead && groups[1..].iter().all(|group| group.len() == 3);
     if (groups.len() > 1 && !is_grouped) || fraction.contains(',') {
@@ -190,6 +195,7 @@ fn number_and_unit(text: &str) -> Result<(f64, &str), String> {
     }
 }
 
+/// Checks that `value` is between `SMALLEST` and `largest`. `format` prints the limit in an error.
 fn in_range(value: f64, largest: f64, format: fn(f64) -> String) -> Result<f64, String> {
     if value == 0.0 {
         Err("the value must be more than 0".to_owned())

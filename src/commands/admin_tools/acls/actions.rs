@@ -1,4 +1,7 @@
 //! Adds, removes and lists ACLs.
+//!
+//! Errors are "plain" (`outcome::is_plain`) when the tool runs under its short name, as
+//! `barnabas NAME`. Under the name of Kafka's script, they are reported as that script does.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -15,7 +18,8 @@ use barnabas_tool_support::exception::{EXECUTION_EXCEPTION, Exception};
 use barnabas_tool_support::outcome;
 use barnabas_tool_support::output::{print_line, print_single_error, print_single_line};
 
-/// Kafka's tool meets an unreachable cluster only in its first request.
+/// Wraps a connection timeout as the error of a request, because Kafka's tool notices an
+/// unreachable cluster only when it sends its first request.
 pub(super) fn connected(result: Result<Admin, Exception>) -> Result<Admin, Exception> {
     result.map_err(|error| {
         if error.is(ErrorCode::RequestTimedOut) {
@@ -47,8 +51,8 @@ pub(super) async fn add(
     all_succeeded(admin.create_acls(&Vec::from_iter(acls)).await).map_err(request_error)
 }
 
-/// Asks on standard input. Without an answer a script would take the ACLs for removed, so that is an
-/// error, as it is in Kafka's tool without a terminal.
+/// Asks for confirmation on standard input. No answer is an error, as in Kafka's tool without a
+/// terminal, because a script would otherwise assume that the ACLs were removed.
 pub(super) fn confirm_removal(pattern: &Pattern, entries: &Entries) -> Result<bool, Exception> {
     print_line(if entries.is_empty() {
         format!("Are you sure you want to delete all ACLs for resource filter `{pattern}`? (y/n)")
@@ -86,7 +90,8 @@ pub(super) async fn remove(
     } else {
         filters.collect()
     };
-    // A misspelled principal would look like a revocation. It is no error, since scripts repeat removals.
+    // Warn if nothing matches, or a misspelled principal would look like a successful revocation.
+    // It is not an error, because scripts repeat removals.
     let matches_none = outcome::is_plain()
         && describe(admin, Some(pattern)).await.is_ok_and(|found| {
             found
@@ -158,6 +163,7 @@ fn print_acls(acls: &BTreeMap<Pattern, Entries>, is_wanted: impl Fn(&Entry) -> b
     }
 }
 
+/// Fetches the ACLs that match `pattern`, or all ACLs, grouped by resource.
 async fn describe(
     admin: &mut Admin,
     pattern: Option<&Pattern>,

@@ -206,7 +206,8 @@ pub(super) fn principals(options: &Options, name: &str) -> Result<BTreeSet<Strin
     options.values(name).map(parse).collect()
 }
 
-/// Like [`entries`], for ACLs that are complete.
+/// Like `entries`, but rejects what is valid only in a filter: the pattern types `ANY` and `MATCH`,
+/// and a missing principal.
 pub(super) fn entries_to_add(options: &Options) -> Result<BTreeMap<Pattern, Entries>, Failure> {
     let pattern_type = pattern_type(options)?;
     if [PatternType::ANY, PatternType::MATCH].contains(&pattern_type) {
@@ -247,7 +248,8 @@ pub(super) fn entries(options: &Options) -> Result<BTreeMap<Pattern, Entries>, F
     Ok(all)
 }
 
-/// The operations on a type of resource; none if a role does not use the type.
+/// The operations that the options name for a type of resource. The list is empty if `--producer`
+/// or `--consumer` is given and needs nothing on this type.
 fn operations(options: &Options, resource_type: ResourceType) -> Vec<OperationCode> {
     if options.has("producer") || options.has("consumer") {
         let roles = ROLES.into_iter();
@@ -257,6 +259,7 @@ fn operations(options: &Options, resource_type: ResourceType) -> Vec<OperationCo
     let parse = |text: &str| {
         let is_named = |name: &str| name.replace('_', "").eq_ignore_ascii_case(text.trim());
         let found = OperationCode::NAMED.iter().find(|(_, name)| is_named(name));
+        // Code 0 is Kafka's `UNKNOWN`, which `check_operations` rejects.
         found.map_or(OperationCode(0), |(code, _)| *code)
     };
     if options.has("operation") {
@@ -266,6 +269,7 @@ fn operations(options: &Options, resource_type: ResourceType) -> Vec<OperationCo
     }
 }
 
+/// Creates an entry for each combination of principal, host and operation.
 fn entries_with(options: &Options, operations: &[OperationCode]) -> Result<Entries, Exception> {
     let mut entries = Entries::new();
     for (permission, of_principals, of_hosts) in [
@@ -293,6 +297,7 @@ fn entries_with(options: &Options, operations: &[OperationCode]) -> Result<Entri
     Ok(entries)
 }
 
+/// Rejects the command line if an entry has an operation that the resource type does not support.
 fn check_operations(
     options: &Options,
     resource_type: ResourceType,

@@ -1,4 +1,4 @@
-//! The two halves of an ACL, with the text that Kafka's classes have.
+//! The two halves of an ACL, its resource pattern and its entry, printed as by Kafka's classes.
 
 use std::collections::BTreeSet;
 use std::fmt;

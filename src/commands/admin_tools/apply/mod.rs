@@ -1,4 +1,5 @@
-//! `barnabas apply`: gives a running cluster the resources of a file, or shows the difference.
+//! `barnabas apply`: creates or updates the resources that a file declares on a running cluster, or
+//! shows the difference.
 //!
 //! - `read`: reads the state of the cluster.
 
@@ -60,11 +61,13 @@ pub fn run(args: &ApplyArgs) -> ExitCode {
     })
 }
 
+/// Plans the changes, has the cluster validate them, and then executes them unless this is a dry
+/// run. The error has one message for each failure.
 async fn apply(args: &ApplyArgs) -> Result<(), Vec<String>> {
     let resources = file::read(&args.file, None)?;
     let registry = connect_registry(args, &resources).map_err(|why| vec![why])?;
     if let Some(registry) = &registry {
-        // What can be known to fail must do so before anything changes.
+        // Dry-run the schemas first, so that a foreseeable failure occurs before any change.
         schemas::apply(registry, &resources, true)
             .await
             .into_result()?;
@@ -156,7 +159,8 @@ impl Remote {
         Ok(Plan::new(resources, &state.map_err(|why| vec![why])?))
     }
 
-    /// Sends the changes, and those of a new plan after a failure that may pass.
+    /// Sends the changes, and returns those that failed. After a transient failure, it plans again
+    /// from the cluster's current state and retries.
     async fn send_plan(
         &mut self,
         plan: &Plan,
@@ -189,6 +193,8 @@ fn describe(failures: &[Failure], resources: &Resources) -> Vec<String> {
     failures.iter().map(|it| it.describe(resources)).collect()
 }
 
+/// The last line of the output. A password that cannot be compared with the stored one is written
+/// on every run, so it is counted separately from the changes.
 fn summary(plan: &Plan, schema_changes: usize, is_dry_run: bool) -> String {
     let is_rewrite =
         |it: &&Change| matches!(it, Change::SetPassword(_, _, StoredPassword::Unknown));

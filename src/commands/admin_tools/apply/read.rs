@@ -1,5 +1,5 @@
-//! Reads what a running cluster has of the declared resources. A kind of resource that is not
-//! declared needs no request, and so no permission.
+//! Reads the current state of the declared resources from a running cluster. A kind of resource
+//! that is not declared needs no request, and so no permission.
 
 use barnabas_admin::acls::AclFilter;
 use barnabas_admin::configs::{Keys, Resource, ResourceType, own_values};
@@ -61,7 +61,8 @@ async fn read_topics(
     Ok(())
 }
 
-/// The options that are set for each of these resources itself.
+/// The options that are set on each of these resources itself, without inherited values. `noun`
+/// names the kind of resource in errors.
 async fn read_options(
     admin: &mut Admin,
     (kind, noun): (ResourceType, &str),
@@ -77,6 +78,7 @@ async fn read_options(
     options.collect()
 }
 
+/// Records which SCRAM mechanisms each user has. The cluster does not reveal the credentials.
 async fn read_credentials(admin: &mut Admin, state: &mut ClusterState) -> Result<(), String> {
     let users = answer(admin.describe_users(&[]).await)?;
     for user in users.map_err(unreadable("the users"))? {
@@ -88,6 +90,7 @@ async fn read_credentials(admin: &mut Admin, state: &mut ClusterState) -> Result
     Ok(())
 }
 
+/// Reads all ACLs. A cluster without an authorizer is an error only if the file declares ACLs.
 async fn read_acls(
     admin: &mut Admin,
     resources: &Resources,
@@ -107,11 +110,13 @@ async fn read_acls(
     Ok(())
 }
 
-/// Fails if the cluster has not responded.
+/// Separates the two kinds of errors: the outer one means that the cluster has not responded, and
+/// the inner one that it has refused the request.
 fn answer<T>(called: Result<T, ClientError>) -> Result<Outcome<T>, String> {
     separate(called).map_err(|error| error.to_string())
 }
 
+/// Returns a function that turns a refusal to read `subject` into an error message.
 fn unreadable(subject: &str) -> impl Fn(Refusal) -> String {
     move |refusal| printable(&format!("{subject} cannot be read: {refusal}"))
 }

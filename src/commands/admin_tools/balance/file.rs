@@ -53,6 +53,7 @@ impl PlanFile {
         if let Some(partition) = plan.repeated.first() {
             return Err(format!("{} is listed twice", name(partition)));
         }
+        // This command moves replicas only between brokers, not between log directories.
         if let Some(replica) = plan.directories.keys().next() {
             return Err(format!(
                 "{} names a log directory; reassign-partitions moves replicas between these",

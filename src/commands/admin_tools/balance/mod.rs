@@ -51,6 +51,7 @@ pub fn run(args: &BalanceArgs) -> ExitCode {
     })
 }
 
+/// Makes the plan, and returns it as text or JSON without changing the cluster.
 async fn show(args: &BalanceArgs) -> Result<String, String> {
     let mut sampler = Sampler::new(args.access().options()?, Omissions::default())?;
     let (layout, plan) = make_plan(args, &mut sampler).await?;
@@ -66,6 +67,8 @@ async fn show(args: &BalanceArgs) -> Result<String, String> {
     Ok(text::format(&layout, &plan, pace(args)) + hint)
 }
 
+/// Executes the plan, or cancels an earlier run. A drain is planned again until the drained brokers
+/// have no replica left.
 async fn carry_out(args: &BalanceArgs) -> Result<String, String> {
     let settings = Settings {
         throttle: args.throttle,
@@ -113,6 +116,7 @@ async fn carry_out(args: &BalanceArgs) -> Result<String, String> {
     Err("the drained brokers keep getting replicas of new topics; stop these brokers and drain them again".to_owned())
 }
 
+/// Reads the cluster's layout, and computes a plan for it or checks the one from `--plan`.
 async fn make_plan(
     args: &BalanceArgs,
     sampler: &mut Sampler,
@@ -139,6 +143,8 @@ fn pace(args: &BalanceArgs) -> Pace {
     }
 }
 
+/// The error for a drain that cannot be confirmed, because topics that the user may not describe
+/// could still have replicas on a drained broker.
 const UNPROVEN_DRAIN: &str = "the visible topics have no replica on the drained brokers, but \
      hidden topics cannot be checked, because a drained broker is down \
      and the cluster does not list all topics; start that broker, or name \

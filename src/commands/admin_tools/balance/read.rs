@@ -1,4 +1,5 @@
-//! Reads the layout from samples of the cluster. A plan is never made from a partial view.
+//! Reads the layout (the brokers, and the replicas and sizes of all partitions) from samples of the
+//! cluster's state. A plan is never made from a partial view.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -16,16 +17,17 @@ use barnabas_os::clock;
 const ATTEMPTS: usize = 12;
 const PAUSE: Duration = Duration::from_millis(250);
 
-/// The size up to which the sums of a broker cannot overflow: 8.8 TB.
+/// Partition sizes are capped at this value, 8.8 TB, so that their sum per broker cannot overflow.
 const PARTITION_BYTES_MAX: f64 = (1_u64 << 43) as f64;
 
-/// The topics that a layout of all topics lacks, because the user may not describe them.
+/// The topics that are missing from a layout of the whole cluster, because the user may not
+/// describe them.
 #[derive(Debug, Default)]
 pub(super) struct Hidden {
     pub(super) all: BTreeSet<String>,
     /// Those that have, or may have, a replica on a drained broker.
     pub(super) on_drained: BTreeSet<String>,
-    /// Whether a drained broker may have replicas of further topics, which nothing has shown.
+    /// Whether a drained broker may also have replicas of hidden topics whose names are unknown.
     pub(super) may_be_more: bool,
 }
 
@@ -59,6 +61,7 @@ pub(super) async fn read(
     }
 }
 
+/// Finds the topics that the user may not describe, and those of them on the `drained` brokers.
 async fn find_hidden(sampler: &mut Sampler, sample: &Sample, drained: &BTreeSet<i32>) -> Hidden {
     let mut hidden = Hidden::default();
     for (name, holders) in &sample.hidden_topics {
@@ -78,7 +81,7 @@ async fn find_hidden(sampler: &mut Sampler, sample: &Sample, drained: &BTreeSet<
 }
 
 impl Hidden {
-    /// Refuses a goal that these topics keep from being reached.
+    /// Fails if the hidden topics make the goal unreachable.
     pub(super) fn check(&self, goal: &Goal) -> Result<(), String> {
         let (names, what) = if !self.on_drained.is_empty() {
             (&self.on_drained, "replicas may stay on the drained brokers")
@@ -107,6 +110,7 @@ fn examples(names: &BTreeSet<String>) -> String {
     printable(&Examples::from_iter(names).to_string())
 }
 
+/// Whether no partition that is in both samples has changed its replicas.
 fn has_same_replicas(earlier: &Sample, later: &Sample) -> bool {
     earlier.topics.iter().all(|(name, topic)| {
         let later = later.topics.get(name);
@@ -120,6 +124,7 @@ fn has_same_replicas(earlier: &Sample, later: &Sample) -> bool {
 
 /// The layout in a sample, or the reason why the sample does not suffice for a plan.
 pub(super) fn layout(sample: &Sample, topics: &[String]) -> Result<Layout, String> {
+    // Appends the sample's failed requests to an error, because they may be its cause.
     let unknown = |what: String| {
         let reasons = [what].into_iter().chain(sample.gaps.lines());
         reasons.collect::<Vec<_>>().join("\n  ")
@@ -184,6 +189,7 @@ pub(super) fn layout(sample: &Sample, topics: &[String]) -> Result<Layout, Strin
     clippy::cast_possible_truncation,
     reason = "the size is a whole number, and limited"
 )]
+/// Creates a partition with only its replicas and size set. The caller fills in the rest.
 fn replicas_and_bytes(sampled: &sample::Partition, size: f64) -> Partition {
     let replicas = sampled.replicas.iter().copied();
     Partition {

@@ -18,6 +18,7 @@ pub(super) struct Pace {
     pub(super) batch: usize,
 }
 
+/// The replicas, leaderships and bytes that one broker holds.
 #[derive(Clone, Copy, Default)]
 struct Share {
     replicas: f64,
@@ -25,6 +26,7 @@ struct Share {
     bytes: f64,
 }
 
+/// A broker's share before and after the plan, and the bytes that the plan copies from and to it.
 #[derive(Clone, Copy, Default)]
 struct BrokerRow {
     before: Share,
@@ -48,6 +50,7 @@ pub(super) fn format(layout: &Layout, plan: &[Change], pace: Pace) -> String {
     lines.join("\n") + "\n"
 }
 
+/// Sums up the effect of the plan on each broker. `plan` must be ordered by partition.
 fn broker_rows(layout: &Layout, plan: &[Change]) -> BTreeMap<i32, BrokerRow> {
     let mut rows: BTreeMap<i32, BrokerRow> = layout
         .brokers
@@ -214,7 +217,8 @@ fn summary(
 
 /// What the operator should know before carrying a plan out.
 pub(super) fn warnings(layout: &Layout, plan: &[Change]) -> Vec<String> {
-    // Brokers require no more replicas in sync than a partition has, and count the new ones.
+    // Brokers cap `min.insync.replicas` at the number of replicas, including those being added. So
+    // a partition below that option fails writes while a new replica is catching up.
     let short = plan.iter().filter_map(|change| {
         let partition = &layout.partitions[change.partition];
         let is_short =
@@ -233,6 +237,7 @@ pub(super) fn warnings(layout: &Layout, plan: &[Change]) -> Vec<String> {
     topics.into_iter().take(ROWS_MAX).map(warning).collect()
 }
 
+/// Formats `before -> after`, or the value alone if it does not change.
 fn transition(before: String, after: &str) -> String {
     if before == after {
         before

@@ -1,4 +1,7 @@
 //! Measures the inputs on a running cluster, computes the needs of each topic, and sums them.
+//!
+//! A `Figure` is a number that may also be unknown, an estimate, or only a lower bound (`or_more`).
+//! `complete` returns it only if no part of it is missing.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::io::IsTerminal;
@@ -84,6 +87,7 @@ fn selected_topics(args: &CapacityArgs, sample: &Sample) -> Result<BTreeSet<Stri
 }
 
 impl Observation {
+    /// Computes the needs of each selected topic, and their sum for the cluster.
     pub(super) fn plan(&self, args: &CapacityArgs) -> Result<Plan, String> {
         let selected = selected_topics(args, &self.later)?;
         let traffic = traffic::between(&self.earlier, &self.later, &Traffic::new());
@@ -104,6 +108,7 @@ impl Observation {
         let mut needs = Needs::total(&topics.iter().map(|it| it.needs).collect::<Vec<_>>());
         let mut rate: Figure = topics.iter().map(|it| it.load.records_per_second).sum();
         let mut hidden = self.later.hidden_topics.keys();
+        // Selected topics that the user may not describe make the totals lower bounds.
         if hidden.any(|name| is_selected(args, name, is_internal_for_tools(name))) {
             needs = Needs::total(&[needs, Needs::UNKNOWN]);
             rate = rate.or_more();
@@ -163,6 +168,7 @@ impl Observation {
         readers
     }
 
+    /// The measured load of one topic, before flags override any of it.
     fn load(&self, name: &str, traffic: &TopicTraffic, readers: &Readers<'_>) -> Load {
         let partitions = &self.later.topics[name].partitions;
         let replicas = partitions
@@ -183,6 +189,8 @@ impl Observation {
             },
         };
         if let Some(sums) = self.batches.get(name).filter(|it| it.records > 0.0) {
+            // Transaction markers take offsets too, so the rate of offsets is scaled by the share
+            // of records in the sampled batches.
             load.records_per_second = offsets_per_second.map(|it| it * sums.records / sums.offsets);
             load.record_bytes = Figure::exact(sums.raw_bytes / sums.records);
             load.stored_record_bytes = Figure::exact(sums.stored_bytes / sums.records);
@@ -213,6 +221,7 @@ impl Observation {
             .unwrap_or_default()
     }
 
+    /// Adds a note for everything that makes the result incomplete or less reliable.
     fn add_notes(&self, topics: &[TopicPlan], notes: &mut Gaps) {
         for (id, state) in self.earlier.brokers.iter().chain(&self.later.brokers) {
             if *state != BrokerState::Reachable {
@@ -247,12 +256,15 @@ impl Observation {
     }
 }
 
+/// The number of consumer groups that read each topic.
 struct Readers<'a> {
     counts: HashMap<&'a str, f64>,
+    /// Whether some groups or their offsets could not be read, so the counts are lower bounds.
     are_incomplete: bool,
 }
 
-/// The quotient of two sums. If these lack terms, it is no bound but an estimate.
+/// Divides two sums. If either is incomplete, the quotient could err in both directions, so it is
+/// marked as an estimate rather than a lower bound.
 fn average(total: Figure, count: Figure) -> Figure {
     match total.complete().zip(count.complete()) {
         Some(_) => total / count,
@@ -260,7 +272,7 @@ fn average(total: Figure, count: Figure) -> Figure {
     }
 }
 
-/// The factor that brings the sum of the measured rates to that of the flag.
+/// The factor that scales the sum of the measured rates to `--records-per-second`; 1 without it.
 fn rate_scale(args: &CapacityArgs, loads: &[Load]) -> Result<f64, String> {
     let Some(wanted) = args.records_per_second else {
         return Ok(1.0);
@@ -324,6 +336,7 @@ fn size_within(
         .sum()
 }
 
+/// Computes the storage and the partitions that one topic needs under `load`.
 fn plan_topic(
     args: &CapacityArgs,
     name: &str,
@@ -332,7 +345,7 @@ fn plan_topic(
     load: Load,
 ) -> TopicPlan {
     let retention = retention(args, topic);
-    // The size of such a topic lacks its remote part.
+    // The measured size of a tiered topic does not include its remote segments.
     let is_tiered_now = topic.config.is_some_and(|it| it.local_retention.is_some());
     let is_idle = load.records_per_second.complete() == Some(0.0);
     let one_copy = match retention {
@@ -369,6 +382,7 @@ fn plan_topic(
     }
 }
 
+/// Determines what limits the size of a topic. `--retention` overrides the topic's retention time.
 fn retention(args: &CapacityArgs, topic: &Topic) -> Retention {
     let seconds = args.retention.or_else(|| topic.config?.retention_seconds);
     let bytes = topic.config.and_then(|it| it.retention_bytes);
@@ -383,8 +397,8 @@ fn retention(args: &CapacityArgs, topic: &Topic) -> Retention {
     }
 }
 
-/// The limits on the disks of a topic that is tiered, or that the flag tiers. A compacted topic
-/// cannot be tiered.
+/// The local retention of a topic that is tiered, or that `--local-retention` treats as tiered. It
+/// never exceeds `whole`, the total retention. A compacted topic cannot be tiered.
 fn local_retention(args: &CapacityArgs, topic: &Topic, whole: Retention) -> Option<LocalRetention> {
     let config = topic.config.filter(|it| !it.is_compacted)?;
     let by_flag = args.local_retention.map(|_| LocalRetention::default());
@@ -401,6 +415,7 @@ fn local_retention(args: &CapacityArgs, topic: &Topic, whole: Retention) -> Opti
 /// The inputs for the cluster as a whole.
 fn inputs(args: &CapacityArgs, topics: &[TopicPlan], rate: Figure, needs: &Needs) -> Vec<Input> {
     let measured = |quantity, flag, value| Input::new(quantity, flag, value, Source::Measured);
+    // An input that has a single value only if all topics agree on it.
     let common = |quantity, flag, of: fn(&TopicPlan) -> Option<Figure>| {
         let first = topics.first().and_then(of);
         match first.filter(|_| topics.iter().all(|topic| of(topic) == first)) {

@@ -6,10 +6,12 @@ use barnabas_admin::sampling::figure::Figure;
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Load {
     pub(super) records_per_second: Figure,
-    /// The bytes of a record before compression, and in the log.
+    /// The bytes of a record before compression.
     pub(super) record_bytes: Figure,
+    /// The bytes of a record in the log, after compression.
     pub(super) stored_record_bytes: Figure,
     pub(super) replicas: Figure,
+    /// The number of consumer groups, each of which reads every record.
     pub(super) groups: Figure,
 }
 
@@ -20,11 +22,14 @@ pub(super) struct Needs {
     pub(super) compressed: Figure,
     pub(super) replication: Figure,
     pub(super) to_consumers: Figure,
+    /// The size of one replica of the logs, including any remote segments.
     pub(super) one_copy: Figure,
-    /// The part of one copy that is on the disks, and this part of all replicas.
+    /// The part of `one_copy` that is on the brokers' disks.
     pub(super) one_local_copy: Figure,
+    /// The disk space of all replicas together.
     pub(super) all_copies: Figure,
-    /// The store has one copy of each tiered topic, including the closed segments on the disks.
+    /// The size of the remote store. It has one copy of each tiered topic, including the closed
+    /// segments that are still on the disks.
     pub(super) store: Figure,
 }
 

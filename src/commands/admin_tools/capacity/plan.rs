@@ -1,4 +1,6 @@
 //! The inputs and the results of a calculation, and how they follow from flags alone.
+//!
+//! A `Figure` is a number that may also be unknown, an estimate, or only a lower bound.
 
 use super::arguments::CapacityArgs;
 use super::model::{self, Backlog, Load, Needs};
@@ -24,7 +26,7 @@ const LEFT_OUT_IF_TIERED: &str = "the cache of remote records, and segments that
 pub(super) struct Plan {
     pub(super) inputs: Vec<Input>,
     pub(super) needs: Needs,
-    /// Whether any records go to a store.
+    /// Whether any records go to tiered storage.
     pub(super) is_tiered: bool,
     pub(super) disk_occupancy: f64,
     pub(super) consumer_capacity: Option<f64>,
@@ -34,6 +36,7 @@ pub(super) struct Plan {
     pub(super) measurement: Option<Measurement>,
 }
 
+/// One input of the calculation, with the origin of its value.
 pub(super) struct Input {
     pub(super) quantity: Quantity,
     pub(super) value: Figure,
@@ -85,7 +88,7 @@ pub(super) fn rate(value: f64) -> String {
     format!("{} records/s", units::rounded(value))
 }
 
-/// What only a running cluster yields.
+/// The results that exist only if a running cluster was measured.
 pub(super) struct Measurement {
     pub(super) seconds: f64,
     /// The topics, those with the most storage first.
@@ -156,7 +159,8 @@ impl Input {
     }
 }
 
-/// Refuses a local retention that no topic could have. Measured topics keep a shorter retention.
+/// Rejects a `--local-retention` that exceeds the retention. When a cluster is measured without
+/// `--retention`, there is no check: each topic's own retention caps the local one.
 pub(super) fn check_local_retention(args: &CapacityArgs) -> Result<(), String> {
     let default = args
         .bootstrap_server
@@ -196,6 +200,7 @@ impl Plan {
         );
         let mut inputs = Vec::from(inputs);
         if local.is_some() {
+            // The local retention is listed directly after the retention.
             inputs.insert(4, Input::given(LOCAL_RETENTION, args.local_retention));
         }
         let mut plan = Self::new(args, inputs, needs, args.backlog.into(), rate);
@@ -203,8 +208,8 @@ impl Plan {
         plan
     }
 
-    /// Adds the inputs that are the same for all topics. `arriving` is the rate of the topics in
-    /// which a group is `behind`.
+    /// Creates a plan, and adds the inputs that are the same for all topics. `behind` is a group's
+    /// backlog in records, and `arriving` the records per second written to the topics it reads.
     pub(super) fn new(
         args: &CapacityArgs,
         mut inputs: Vec<Input>,
@@ -244,6 +249,7 @@ impl Plan {
         }
     }
 
+    /// Describes what the calculation does not cover.
     pub(super) fn left_out(&self) -> Vec<String> {
         let of_tiering = self.is_tiered.then_some(LEFT_OUT_IF_TIERED);
         LEFT_OUT

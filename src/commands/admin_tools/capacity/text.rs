@@ -220,6 +220,7 @@ fn topic_row(topic: &TopicPlan) -> Vec<String> {
     ]
 }
 
+/// A line for each topic in which one partition receives a disproportionate share of the records.
 fn skewed(topics: &[TopicPlan]) -> Vec<String> {
     let lines = topics.iter().filter_map(|topic| {
         let hot = topic.hot_partition?;

@@ -62,6 +62,7 @@ impl Changes {
 /// Parses `k1=v1,k2=[v1,v2]`.
 fn parse_list(list: &str) -> Result<Vec<(String, String)>, Failure> {
     let mut pairs = split_outside_brackets(list, ',');
+    // Trailing commas are ignored, as by Java's `String.split`.
     while pairs.last().is_some_and(|pair| pair.is_empty()) && pairs.len() > 1 {
         pairs.pop();
     }
@@ -81,6 +82,7 @@ fn parse_pair(pair: &str) -> Result<(String, String), Failure> {
     }
 }
 
+/// Splits at each `separator` that is not inside square brackets.
 fn split_outside_brackets(text: &str, separator: char) -> Vec<&str> {
     let mut parts = Vec::new();
     let mut start = 0;

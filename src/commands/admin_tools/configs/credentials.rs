@@ -38,7 +38,7 @@ pub(super) async fn describe(admin: &mut Admin, users: &[String]) -> Result<(), 
     Ok(())
 }
 
-/// The same as a list with an object for each credential.
+/// Returns what `describe` prints as a JSON list, with an object for each credential.
 pub(super) async fn to_json(admin: &mut Admin, users: &[String]) -> Result<Value, Failure> {
     let users = admin.describe_users(users).await?;
     let credentials = users.iter().flat_map(|user| {
@@ -68,11 +68,13 @@ pub(super) async fn alter(admin: &mut Admin, user: &str, changes: &Changes) -> R
     all_succeeded(admin.alter_credentials(&all).await).map_err(request_error)
 }
 
+/// Parses a credential from the command line, and derives its salted password.
 fn salt(mechanism: Mechanism, text: &str) -> Result<SaltedPassword, Failure> {
     let name = mechanism.name();
     let least = *ITERATIONS.start();
     let (iterations, password) = parse_credential(text).ok_or_else(|| {
-        // Kafka's tool prints the name of the constant, and the text.
+        // Kafka's tool prints the mechanism's enum constant and the text. The text is hidden here,
+        // because it may contain the password.
         let constant = name.replace('-', "_");
         Failure::invalid(format!("Invalid credential property {constant}={HIDDEN}"))
     })?;
@@ -98,8 +100,8 @@ fn parse_credential(text: &str) -> Option<(i32, &str)> {
     Some((iterations, rest.strip_prefix("password=")?))
 }
 
-/// Returns the value of `--add-config` up to its first credential or secret option, since a password
-/// may contain any separator.
+/// Cuts the value of `--add-config` off at its first credential or secret option, for printing. All
+/// the rest is hidden, because a password may contain any separator.
 pub(super) fn without_passwords(list: &str) -> String {
     let is_secret = |(end, _): &(usize, &str)| {
         let name = list[..*end].rsplit(',').next().unwrap_or_default().trim();

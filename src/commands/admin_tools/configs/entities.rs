@@ -62,7 +62,7 @@ impl EntityType {
         &name[..name.len() - 1]
     }
 
-    /// The type of resource with options, or `None` for a type with quotas.
+    /// The resource type in config requests, or `None` for a type that has quotas instead.
     pub(super) fn resource_type(self) -> Option<ResourceType> {
         match self {
             Self::Topics => Some(ResourceType::Topic),
@@ -74,6 +74,7 @@ impl EntityType {
         }
     }
 
+    /// Whether the type has a default entity, whose values apply to all entities of the type.
     fn has_defaults(self) -> bool {
         matches!(
             self,
@@ -126,6 +127,7 @@ impl Entities {
         }
     }
 
+    /// Whether a specific entity is named, rather than only the defaults.
     fn has_name(&self) -> bool {
         self.names.iter().any(|name| !name.is_empty())
     }
@@ -135,6 +137,7 @@ impl Entities {
         names.join(",")
     }
 
+    /// Checks that broker names are integers, and that IP names are addresses or resolvable hosts.
     async fn check_names(&self, options: &Options) -> Result<(), Failure> {
         let first = self.main_type().name();
         let named = |one: &str| options.value(one).map(str::to_owned);
@@ -161,6 +164,7 @@ impl Entities {
         Ok(())
     }
 
+    /// Checks that the entities are named as `--describe` or `--alter` requires for their types.
     fn check_action(&self, options: &Options) -> Result<(), Failure> {
         let types = self.type_names();
         let have_defaults = self.types.iter().any(|kind| kind.has_defaults());
@@ -200,6 +204,7 @@ fn parse_type(name: &str) -> Result<EntityType, Failure> {
     })
 }
 
+/// Collects the entity types from all options. The result is one type, or users with clients.
 fn parse_types(options: &Options) -> Result<Vec<EntityType>, Failure> {
     let specific = NAME_OPTIONS.iter().chain(&DEFAULT_OPTIONS);
     let specific = specific.filter(|(option, _)| options.has(option));

@@ -18,7 +18,7 @@ use barnabas_config::value::print_double;
 use barnabas_security::quota::limits::{CLIENT_ID, IP, USER};
 use barnabas_tool_support::output::print_single_line;
 
-/// The name of a type in requests about quotas, or an empty one if the type has none.
+/// The entity type's name in quota requests, or an empty string for a type without quotas.
 fn protocol_name(kind: EntityType) -> &'static str {
     match kind {
         EntityType::Users => USER,
@@ -85,6 +85,7 @@ fn to_json(quotas: &Quotas) -> Value {
     json!({ "entity": Value::from_iter(entity), "values": Value::from_iter(values) })
 }
 
+/// Fetches the quotas of the entities. A type without a name matches all entities of that type.
 async fn quotas(admin: &mut Admin, entities: &Entities) -> Result<Vec<Quotas>, Failure> {
     if entities.names.len() > entities.types.len() {
         return Err(Failure::invalid(
@@ -169,7 +170,7 @@ fn check_keys(entities: &Entities, changes: &Changes) -> Result<(), Failure> {
     } else {
         ("quota", "clients")
     };
-    // Kafka's tool prints the names with the classes of their collections.
+    // Kafka's tool prints the names as a Scala collection, such as `Set(a, b)`.
     let unexpected = |action: &str, collection: &str, names: &[&str]| {
         format!(
             "Only {what} configs can be {action} for '{kind}' using --bootstrap-server. Unexpected \

@@ -115,7 +115,8 @@ fn source_name(source: Option<ConfigSource>) -> &'static str {
     })
 }
 
-/// Whether there is a resource with this name, or may be one that the client cannot list.
+/// Whether the resource exists. A group is assumed to exist if the client may not list the groups
+/// that have options.
 async fn exists(admin: &mut Admin, kind: EntityType, name: &str) -> Result<bool, Failure> {
     check_name(kind, name)?;
     let names = all_names(admin, kind).await?;
@@ -123,6 +124,7 @@ async fn exists(admin: &mut Admin, kind: EntityType, name: &str) -> Result<bool,
         || (kind == EntityType::Groups && names_with_configs(admin, kind).await?.is_none()))
 }
 
+/// Validates the name of a topic. Names of other resources are not checked.
 fn check_name(kind: EntityType, name: &str) -> Result<(), Failure> {
     if kind != EntityType::Topics {
         return Ok(());
@@ -155,7 +157,8 @@ async fn all_names(admin: &mut Admin, kind: EntityType) -> Result<Vec<String>, F
     Ok(names.into_iter().collect())
 }
 
-/// Returns `None` if the client may not list the groups that have options.
+/// The names of the resources of this type that have options. Returns `None` for groups if the
+/// client may not list them.
 async fn names_with_configs(
     admin: &mut Admin,
     kind: EntityType,
@@ -205,7 +208,8 @@ pub(super) async fn alter(
     changes: &Changes,
 ) -> Result<(), Failure> {
     let existing = configs_of(admin, kind, resource_type, name, false).await?;
-    // Since Kafka 4.3, deleting an option that is not set succeeds.
+    // Only the names of loggers must exist. For other resources, deleting an option that is not set
+    // succeeds, as it does since Kafka 4.3.
     if kind == EntityType::BrokerLoggers {
         let named = changes.removed.iter().chain(changes.set.keys());
         let is_missing = |key: &&str| !existing.iter().any(|one| one.name == *key);

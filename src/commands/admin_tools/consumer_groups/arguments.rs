@@ -82,7 +82,7 @@ pub(super) fn check(options: &Options) -> Result<(), ExitCode> {
     Ok(())
 }
 
-/// Refuses options that belong to an action without that action, and two forms of output.
+/// Rejects an option that is given without the action it belongs to, and `--json` with `--export`.
 pub(crate) fn check_availability(options: &Options) -> Result<(), ExitCode> {
     let requirements: [(&str, &[&str]); 6] = [
         ("members", &["describe"]),
@@ -103,8 +103,9 @@ pub(crate) fn check_availability(options: &Options) -> Result<(), ExitCode> {
     options.forbid("json", &["export"])
 }
 
-/// Names the options that Kafka's tools drop in silence, although they should limit a change.
-/// `before_topic` has the options that replace `--topic` in this tool.
+/// Reports options that look as if they limited a change, but that Kafka's tools silently ignore.
+/// `--dry-run` with a deletion is an error, or only a warning when run as Kafka's script.
+/// `before_topic` lists the options that take precedence over `--topic` in this tool.
 pub(crate) fn check_ignored_options(
     options: &Options,
     before_topic: &[&'static str],
@@ -175,7 +176,8 @@ fn check_reset(options: &Options) -> Result<(), ExitCode> {
     }
 }
 
-/// The value of an option as a number. As in Kafka, a wrong one does not change the exit code.
+/// Parses the value of an option as a number. An invalid value is reported as a failed action, so,
+/// as in Kafka, it does not change the script's exit code.
 pub(super) fn number(options: &Options, name: &str) -> Result<Option<i64>, Exception> {
     let value = options.value(name);
     let parsed = value.map(|text| {

@@ -1,4 +1,7 @@
 //! `--delete` and `--delete-offsets`: deletes groups, or the offsets of a group for some topics.
+//!
+//! Errors are "plain" (`outcome::is_plain`) when the tool runs under its short name, as
+//! `barnabas NAME`. Under the name of Kafka's script, they are reported as that script does.
 
 use super::failure::{Failure, print_failure};
 use super::list::selected_groups;
@@ -22,8 +25,8 @@ pub(super) async fn delete_groups(admin: &mut Admin, options: &Options) -> Resul
     Ok(())
 }
 
-/// Prints which groups of a type were deleted, and why the others were not. `ending` follows the
-/// list of a partial success.
+/// Prints which groups were deleted, and why the others were not. `kind` is the group type for the
+/// messages, and `ending` is the text after the list of deleted groups if some have failed.
 pub(crate) fn print_deletions(
     kind: &str,
     results: Vec<(String, Result<(), Exception>)>,
@@ -70,6 +73,7 @@ pub(super) async fn delete_offsets(admin: &mut Admin, options: &Options) -> Resu
     delete_selected(admin, id, Selection::parse(options.values("topic"))?).await
 }
 
+/// Deletes the offsets of the group `id` in the selected partitions, and prints the results.
 pub(crate) async fn delete_selected(
     admin: &mut Admin,
     id: &str,
@@ -86,6 +90,8 @@ pub(crate) async fn delete_selected(
     partitions.sort();
     partitions.dedup();
     let (of_group, mut results) = admin.delete_offsets(id, &partitions).await?;
+    // Under the tool's short name, failures are reported as errors and the table lists only
+    // successes. Kafka's script lists both in the table.
     if outcome::is_plain() {
         of_group.clone().map_err(exception)?;
         for (topic, error) in missing.drain(..) {
@@ -128,7 +134,8 @@ pub(crate) async fn delete_selected(
     Ok(())
 }
 
-/// Reports a topic or a partition that has a row with its error in the table of Kafka's script.
+/// Reports that offsets were not deleted, unless the tool runs as Kafka's script, which shows the
+/// error in its table instead.
 pub(crate) fn report_kept_offsets(name: &str, error: &Exception) {
     outcome::report_if_plain(format_args!("cannot delete the offsets of {name}: {error}"));
 }

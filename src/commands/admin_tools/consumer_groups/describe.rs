@@ -62,7 +62,7 @@ pub(super) async fn describe(admin: &mut Admin, options: &Options) -> Result<(),
     Ok(())
 }
 
-/// The fields of the form that the options select.
+/// The JSON fields that `--state`, `--members` or the default `--offsets` adds to a group.
 async fn json_fields(
     admin: &mut Admin,
     group: &Group,
@@ -73,7 +73,7 @@ async fn json_fields(
     }
     if options.has("members") {
         let members = group.members.iter().map(|member| {
-            // A classic group has no target.
+            // A classic group has no epochs and no target assignment.
             let target = group
                 .epochs
                 .map(|_| json_output::partitions(&member.target_assignment));
@@ -97,7 +97,7 @@ async fn json_fields(
     Ok(json!({ "offsets": Value::from_iter(rows) }))
 }
 
-/// Prints what the state of a group means for its table. Returns whether the group exists.
+/// Prints a message if the group is dead, empty or rebalancing. Returns whether the group exists.
 fn announce_state(group: &Group) -> Result<bool, Exception> {
     let id = &group.id;
     match group.state.as_str() {
@@ -129,6 +129,7 @@ pub(crate) struct OffsetRow<'a> {
     pub(crate) committed: Option<NextOffset>,
     pub(crate) end: Option<i64>,
     pub(crate) lag: Option<i64>,
+    /// The member to which the partition is assigned.
     pub(crate) reader: Option<&'a Member>,
 }
 
@@ -160,8 +161,8 @@ impl OffsetRow<'_> {
     }
 }
 
-/// The rows of assigned partitions, those of the member with most partitions first, and then those
-/// of other partitions with an offset.
+/// Returns a row for each assigned partition, starting with the member that has the most, and then
+/// a row for each unassigned partition with a committed offset.
 async fn offset_rows<'a>(
     admin: &mut Admin,
     group: &'a Group,
@@ -236,6 +237,7 @@ fn print_offsets(group: &Group, rows: &[OffsetRow<'_>], is_verbose: bool) -> Res
         Fixed(0),
     ];
     if !is_verbose {
+        // Column 3 is LEADER-EPOCH.
         columns.remove(3);
         rows.iter_mut().for_each(|row| drop(row.remove(3)));
     }
@@ -251,6 +253,7 @@ fn print_members(group: &Group, is_verbose: bool) -> Result<(), Exception> {
         let mut members = group.members.iter();
         members.any(|member| member.is_upgraded == Some(is_upgraded))
     };
+    // The group has members of both the classic and the consumer protocol.
     let is_migrating = has(false) && has(true);
     // The names and widths of the columns, and whether they are shown.
     let columns = [

@@ -22,7 +22,8 @@ impl<E: Into<Exception>> From<E> for Failure {
     }
 }
 
-/// The exception that Kafka's tool throws if a request fails within another one.
+/// Wraps the error of a request as Kafka's tool rethrows it: in an `ExecutionException` inside a
+/// `RuntimeException`.
 pub(crate) fn nested(error: &Exception) -> Exception {
     let cause = error.wrap(EXECUTION_EXCEPTION);
     cause.wrap("java.lang.RuntimeException")

@@ -29,12 +29,14 @@ pub(super) const STATES: [&str; 7] = [
 /// The name of a type or state that this tool does not know.
 pub(super) const UNKNOWN: &str = "Unknown";
 
+/// Returns the spelling of `name` in `known`, ignoring case, or `UNKNOWN`.
 fn known_name(name: &str, known: &[&str]) -> String {
     let found = known.iter().find(|it| it.eq_ignore_ascii_case(name));
     found.copied().unwrap_or(UNKNOWN).to_owned()
 }
 
-/// A group that has only committed offsets has no protocol type.
+/// Whether a group with this protocol type is a consumer group. A group that has only committed
+/// offsets has no protocol type.
 fn has_consumers(protocol_type: &str) -> bool {
     protocol_type.is_empty() || protocol_type == PROTOCOL_TYPE
 }
@@ -67,7 +69,8 @@ pub(super) async fn describe_group(admin: &mut Admin, id: &str) -> Result<Group,
     Ok(group)
 }
 
-/// The offsets for a description. As in Kafka, the log names the partitions that are left out.
+/// Keeps the offsets that could be read, and reports each partition that has failed, as Kafka's
+/// `--describe` does.
 pub(crate) fn without_failed<T>(results: Results<T>) -> BTreeMap<Partition, T> {
     let mut known = BTreeMap::new();
     for ((topic, index), result) in results {
@@ -87,7 +90,8 @@ pub(crate) fn without_failed<T>(results: Results<T>) -> BTreeMap<Partition, T> {
     known
 }
 
-/// The offsets for a reset, which would skip an unreadable one or replace it by the end of the log.
+/// Returns the offsets, or an error if any could not be read. A reset needs this, because it would
+/// skip such a partition or move it to the end of the log.
 pub(crate) fn all_known<T>(results: Results<T>) -> Result<BTreeMap<Partition, T>, Exception> {
     let known = results
         .into_iter()

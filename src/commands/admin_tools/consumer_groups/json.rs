@@ -9,7 +9,7 @@ use barnabas_admin::groups::{Group, ListedGroup, Member};
 use barnabas_tool_support::exception::Exception;
 use barnabas_tool_support::options::Options;
 
-/// The actions that have a document.
+/// The actions that support `--json`.
 pub(crate) const ACTIONS: &[&str] = &["list", "describe", "reset-offsets"];
 
 /// A type or a state; `None` if the broker has sent none, or one that the tool does not know.
@@ -29,7 +29,7 @@ pub(crate) fn print_list(groups: &[ListedGroup]) {
     json_output::print_list("groups", groups);
 }
 
-/// The fields of every description of a group, with those of one form.
+/// Describes a group with the fields that all groups have, plus `fields`.
 pub(crate) fn described(group: &Group, fields: Value) -> Value {
     let common = json!({
         "name": group.id,
@@ -50,7 +50,7 @@ pub(crate) async fn coordinator(admin: &mut Admin, id: &str) -> Result<Value, Ex
     Ok(json!({ "coordinator": { "id": node_id, "host": host, "port": port } }))
 }
 
-/// The fields of every member, with those of one type of group.
+/// Describes a member with the fields that all members have, plus `fields` for its type of group.
 pub(crate) fn member(member: &Member, fields: Value) -> Value {
     let common = json!({
         "member_id": member.id,

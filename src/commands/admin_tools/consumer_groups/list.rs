@@ -91,7 +91,8 @@ pub(super) async fn group_ids(admin: &mut Admin) -> Result<Vec<String>, Exceptio
     Ok(groups.into_iter().map(|group| group.id).collect())
 }
 
-/// Parses a list of names, without regard to case. An empty list or none selects everything.
+/// Parses a comma-separated list of names from `valid`, ignoring case. An empty result selects
+/// everything. `subject` names the list in the error message.
 pub(crate) fn parse_filter(
     list: Option<&str>,
     subject: &str,

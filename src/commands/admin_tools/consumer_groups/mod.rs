@@ -11,7 +11,7 @@
 //! - `reset`: resets offsets.
 //! - `failure`: why an action fails.
 //! - `json`: the documents of `--json`.
-//! - `plan`: offsets as comma-separated values.
+//! - `plan`: the files of offsets for `--export` and `--from-file`.
 //! - `printed`: reads offsets from the documents and the tables of the tools.
 
 pub(super) mod arguments;
@@ -104,6 +104,7 @@ pub const TOOL: Tool = Tool::with_options(
     |options| Box::pin(json_output::with_options(options, json::ACTIONS, run)),
 );
 
+/// The default of `--timeout`.
 const TIMEOUT_MS: i64 = 30_000;
 
 async fn run(options: Options) -> ExitCode {

@@ -2,7 +2,11 @@
 //! partition and offset, with the group before them unless the command line has a single one.
 //! `--from-file` also reads the output of `--describe`.
 //!
-//! Each row with an offset has its effect, or a warning or an error names its line.
+//! Such a file is called a plan, and the names in its header row are called titles. No row with an
+//! offset is dropped silently: it takes effect, or a warning or an error names its line.
+//!
+//! Errors are "plain" (`outcome::is_plain`) when the tool runs under its short name, as
+//! `barnabas NAME`. Under the name of Kafka's script, they are reported as that script does.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
@@ -30,7 +34,7 @@ const LOGGER: &str = "barnabas::tools::consumer_groups::plan";
 const UNQUOTED_LEN_MAX: usize = 24;
 const UNQUOTED_MIN: char = '-';
 
-/// The titles of the group, the topic, the partition and the offset, in letters of lower case.
+/// The accepted titles of the group, topic, partition and offset columns, normalized by `letters`.
 const TITLES: [&[&str]; 4] = [
     &[
         "group",
@@ -44,10 +48,10 @@ const TITLES: [&[&str]; 4] = [
     &["offset", "newoffset"],
 ];
 
-/// The titles of the offset in a table of `--describe`, which count if there is no new offset.
+/// The titles of the offset in a table of `--describe`. They apply if there is no new offset.
 const DESCRIBED_TITLES: &[&str] = &["currentoffset", "startoffset"];
 
-/// The other titles in the tables of `--describe`, which are unused without a warning.
+/// The other titles in the tables of `--describe`. These columns are ignored without a warning.
 const INFORMATIVE_TITLES: &[&str] = &[
     "leaderepoch",
     "logendoffset",
@@ -58,7 +62,8 @@ const INFORMATIVE_TITLES: &[&str] = &[
     "clientid",
 ];
 
-/// Without that title, the rows of other groups would change the selected one.
+/// The error for a column of groups with an unknown title. Ignoring that column would apply the
+/// rows of other groups to the selected group.
 const UNTITLED_GROUP: &str = "the column of the groups needs the title \"group\"";
 
 /// The rows of a file.
@@ -68,6 +73,7 @@ pub(crate) struct Plan {
     rows: Vec<PlannedOffset>,
 }
 
+/// One row of a plan: the new offset of a group in a partition.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct PlannedOffset {
     pub(super) line: usize,
@@ -84,7 +90,7 @@ pub(super) struct PlannedOffset {
 pub(super) struct UnusedCell {
     title: String,
     value: String,
-    /// Whether no other column has the group.
+    /// Whether the file has no group column, so that this cell might name the group.
     may_be_group: bool,
 }
 
@@ -101,7 +107,8 @@ impl Plan {
         })?;
         let rows = parse(&encoding::decode(&bytes).text, single_group)
             .map_err(|it| unreadable(format!("{file}, line {}: {}", it.line, it.cause)))?;
-        // The protocol has -1 for no offset, but Kafka's script rewinds the group to the start.
+        // In the protocol, -1 means "no offset", but Kafka's script would rewind the group to the
+        // start of the log. Under the tool's short name, such a row is rejected.
         if outcome::is_plain()
             && let Some(PlannedOffset { line, offset, .. }) = rows.iter().find(|row| row.offset < 0)
         {
@@ -121,14 +128,14 @@ impl Plan {
         offsets
     }
 
-    /// The groups whose description the file has. They may be lost by now.
+    /// The groups of the rows that come from `--describe`. They may no longer exist in the cluster.
     pub(super) fn described_groups(&self) -> impl Iterator<Item = &String> {
         let rows = self.rows.iter().filter(|row| row.is_described);
         rows.map(|row| &row.group)
     }
 
-    /// Names the rows without effect on the selected groups. Returns an error if a partition does not
-    /// exist, so that no group is changed by a part of the file.
+    /// Warns about rows that have no effect on the selected groups. Returns an error if a partition
+    /// does not exist, so that the file is never applied only in part.
     pub(super) async fn check(
         &self,
         admin: &mut Admin,
@@ -165,7 +172,8 @@ impl Plan {
         )))
     }
 
-    /// Names each unused column. Returns an error if one has the groups under an unknown title.
+    /// Warns about each column with an unknown title. Fails if the file has no group column and
+    /// such a column contains the id of an existing group.
     async fn check_unused_columns(&self, admin: &mut Admin) -> Result<(), Exception> {
         let file = &self.file;
         let cells = self.rows.iter().flat_map(|row| &row.unused);
@@ -223,6 +231,7 @@ impl Plan {
     }
 }
 
+/// Parses a plan in any supported format: JSON, CSV with or without a header, or an aligned table.
 fn parse(text: &str, single_group: Option<&str>) -> Result<Vec<PlannedOffset>, Mistake> {
     if printed::is_json(text) {
         return printed::read_json(text);
@@ -239,7 +248,7 @@ fn parse(text: &str, single_group: Option<&str>) -> Result<Vec<PlannedOffset>, M
             if let Some(table) = &aligned {
                 row.cells = table.values(&row.cells).map_err(mistake)?;
             }
-            // Joined files have several headers.
+            // Concatenated files have several headers, each of which applies to the rows after it.
             match Columns::of_header(&row.cells) {
                 Some(columns) => {
                     header = Some(columns.map_err(mistake)?);
@@ -267,7 +276,9 @@ struct Columns {
 }
 
 impl Columns {
-    /// Further columns of a header are the user's own, such as comments.
+    /// Reads the positions from a header row. Returns `None` if the row is not a header, and an
+    /// error if it is an ambiguous or incomplete one. Additional columns, such as comments, are
+    /// allowed.
     fn of_header(cells: &[String]) -> Option<Result<Self, String>> {
         let cells = Vec::from_iter(cells.iter().map(|it| letters(it)));
         let find = |titles: &[&str]| {
@@ -301,7 +312,8 @@ impl Columns {
         }
     }
 
-    /// The order of `--export`.
+    /// The positions in a file without a header, as `--export` writes it: an optional group, then
+    /// the topic, the partition and the offset.
     fn of_count(count: usize) -> Option<Self> {
         matches!(count, 3 | 4).then(|| Self {
             group: (count == 4).then_some(0),
@@ -314,6 +326,7 @@ impl Columns {
     }
 }
 
+/// Normalizes a title for comparison: lower case, without spaces, dashes, underscores and dots.
 fn letters(title: &str) -> String {
     title.to_lowercase().replace([' ', '-', '_', '.'], "")
 }
@@ -326,7 +339,8 @@ fn is_known_title(title: &str) -> bool {
     lists.any(|it| it.contains(&title.as_str()))
 }
 
-/// Returns `None` for a described partition in which the group had no offset.
+/// Parses a data row. `header` and `titles` come from the preceding header row, if any. Returns
+/// `None` for a row of `--describe` in which the group had no offset.
 fn parse_row(
     Row { line, cells }: &Row,
     header: Option<Columns>,
@@ -352,6 +366,7 @@ fn parse_row(
     if columns.is_described && offset == MISSING {
         return Ok(None);
     }
+    // The selected group's id in an extra column suggests an unrecognized group column.
     let is_group = |(at, cell): (usize, &String)| {
         ![columns.topic, columns.partition, columns.offset].contains(&at)
             && single_group == Some(cell)
@@ -388,7 +403,8 @@ fn parse_row(
     }))
 }
 
-/// Refuses `1.000` and `1.2E+11`, whose meaning depends on the language or which have lost digits.
+/// Parses a whole number. Spreadsheet forms are rejected: the meaning of `1.000` depends on the
+/// locale, and `1.2E+11` has lost digits.
 pub(super) fn number<N: std::str::FromStr>(name: &str, cell: &str) -> Result<N, String> {
     let parsed = cell.trim().parse();
     parsed.map_err(|_| format!("the {name} {cell:?} is not a whole number in plain digits"))

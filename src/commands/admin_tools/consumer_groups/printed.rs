@@ -19,7 +19,8 @@ const REMARKS: [&str; 3] = [
     "has no offset information.",
 ];
 
-/// The name of a group in CSV may begin with a brace, but is quoted if it contains a quote.
+/// Whether the text starts like a JSON object, with `{"`. A brace alone is not enough, because a
+/// group name in CSV may begin with one. A name that contains a quote is itself quoted.
 pub(super) fn is_json(text: &str) -> bool {
     let rest = text.trim_start().strip_prefix('{');
     rest.is_some_and(|rest| rest.trim_start().starts_with('"'))
@@ -30,12 +31,14 @@ pub(super) fn read_json(text: &str) -> Result<Vec<PlannedOffset>, Mistake> {
     let mut documents = serde_json::Deserializer::from_str(text).into_iter::<Value>();
     let mut planned = Vec::new();
     let mut start = 0;
+    // The byte offset up to which lines have been counted, and the line number there.
     let mut counted = (0, 1);
     while let Some(document) = documents.next() {
         let document = document.map_err(|why| Mistake {
             line: why.line(),
             cause: format!("the JSON is not valid: {why}"),
         })?;
+        // The line of each array element, by its array indexes, for error messages.
         let mut lines = HashMap::new();
         json_places::walk(&text[start..], &mut |path, offset| {
             if !matches!(path.last(), Some(Step::Key(_))) {
@@ -52,6 +55,7 @@ pub(super) fn read_json(text: &str) -> Result<Vec<PlannedOffset>, Mistake> {
     Ok(planned)
 }
 
+/// The array indexes on a path, without its keys.
 fn indexes(path: &[Step]) -> Vec<usize> {
     let indexes = path.iter().filter_map(|step| match step {
         Step::Index(index) => Some(*index),
@@ -60,6 +64,8 @@ fn indexes(path: &[Step]) -> Vec<usize> {
     indexes.collect()
 }
 
+/// Appends the offsets of one document to `planned`. `--describe` lists them under each group, and
+/// `--reset-offsets` at the top level. `line_of` finds the line of an element by its indexes.
 fn read_document(
     document: &Value,
     line_of: &dyn Fn(&[usize]) -> usize,
@@ -124,18 +130,20 @@ pub(super) fn is_remark(cells: &[String]) -> bool {
         && REMARKS.iter().any(|end| text.ends_with(end))
 }
 
-/// A table with aligned columns. Each of its lines is one cell, unless a spreadsheet has made each
-/// space a separator.
+/// The layout of a table whose columns are aligned with spaces. Read as CSV, each of its lines is a
+/// single cell, unless a spreadsheet has turned each space into a separator.
 pub(super) struct AlignedTable {
+    /// Whether a spreadsheet has split the lines at each space.
     is_split: bool,
     /// The number of characters before the topic, if the columns have kept their widths.
     topic_position: Option<usize>,
     column_count: usize,
-    /// A client id may be empty, or contain spaces.
+    /// Whether the last column is the client id, which may be empty or contain spaces.
     ends_with_client_id: bool,
 }
 
 impl AlignedTable {
+    /// Reads the layout from the header row of `--describe`. Returns `None` for any other row.
     pub(super) fn of_header(cells: &[String]) -> Option<Self> {
         let is_split =
             matches!(cells, [_, second, third, ..] if second.is_empty() && third.is_empty());
@@ -150,7 +158,8 @@ impl AlignedTable {
         })
     }
 
-    /// The values in a row. Only the position of the topic shows where a group with spaces ends.
+    /// Splits a row into its values. A group id may contain spaces, so its end is found by the
+    /// position of the topic column.
     pub(super) fn values(&self, cells: &[String]) -> Result<Vec<String>, String> {
         let line = cells.join(" ");
         let line = line.trim_start();

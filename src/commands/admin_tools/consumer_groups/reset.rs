@@ -32,7 +32,7 @@ pub(crate) enum Scenario {
     To(Goal),
     /// The current offset, or the end of a partition without one.
     Current,
-    /// The offsets of a file, for the tool of this release.
+    /// The offsets in a file, and the Kafka release whose messages the tool imitates.
     Plan(Plan, Release),
 }
 
@@ -65,7 +65,7 @@ impl Scenario {
         }
     }
 
-    /// Whether it needs the current offsets.
+    /// Whether the new offsets depend on the current ones.
     pub(crate) fn is_relative(&self) -> bool {
         matches!(self, Self::Current | Self::To(Goal::Shift(_)))
     }
@@ -124,7 +124,7 @@ pub(crate) fn refuse_active_group(id: &str, state: &str) {
     ));
 }
 
-/// The state of a group with members. A group that does not exist yet has none.
+/// Returns the group's state if it has members, and `None` if it is empty or does not exist.
 async fn state_with_members(admin: &mut Admin, id: &str) -> Result<Option<String>, Exception> {
     match describe_group(admin, id).await {
         Ok(group) => {
@@ -135,6 +135,7 @@ async fn state_with_members(admin: &mut Admin, id: &str) -> Result<Option<String
     }
 }
 
+/// Computes the new offsets of one group, and commits them if `--execute` is given.
 async fn reset_group(
     admin: &mut Admin,
     options: &Options,
@@ -228,6 +229,7 @@ pub(crate) async fn new_offsets(
                 print_failure(format_args!("No reset plan for group {id} found{ending}"));
             }
             let partitions = Vec::from_iter(planned.keys().cloned());
+            // Shifting by 0 from the planned offsets clamps them to the range of each log.
             plan_with_warnings(admin, &partitions, &planned, Goal::Shift(0)).await
         }
     }
@@ -243,6 +245,8 @@ pub(crate) async fn offsets_at(
     offsets.map_err(|error| nested(&error.into()))
 }
 
+/// Computes the offsets for `goal` within the range of each log, and warns wherever the wanted
+/// offset does not exist. `current` has the offsets from which a shift starts.
 async fn plan_with_warnings(
     admin: &mut Admin,
     partitions: &[Partition],
@@ -289,6 +293,7 @@ pub(crate) fn print_resets(resets: &[(String, Offsets)], options: &Options) {
         && options.has("group")
         && !outcome::has_failed()
     {
+        // An executed reset of a named group that has changed nothing is reported as a failure.
         for (id, _) in resets.iter().filter(|it| it.1.is_empty()) {
             outcome::report_if_plain(format_args!("the group '{id}' has no offsets to reset"));
         }

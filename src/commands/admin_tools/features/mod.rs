@@ -141,7 +141,8 @@ async fn describe(call: &Call, properties: &ClientProperties) -> Result<(), Exce
     Ok(())
 }
 
-/// A node without an epoch has not read the levels of the cluster yet.
+/// Describes the features as JSON. If the node has no epoch, it has not read the cluster's levels
+/// yet: they are then `null`, and a failure is reported.
 fn to_json(versions: &Versions) -> Value {
     if versions.finalized_epoch.is_none() {
         outcome::report("The node does not know the levels of the cluster yet.");
@@ -162,6 +163,7 @@ fn to_json(versions: &Versions) -> Value {
     json!({ "epoch": versions.finalized_epoch, "features": Value::from_iter(features) })
 }
 
+/// Formats a level: as the name of a release for `metadata.version`, and otherwise as a number.
 fn level_name(feature: &str, level: i16) -> String {
     match MetadataVersion(level).name() {
         _ if feature != METADATA_VERSION => level.to_string(),

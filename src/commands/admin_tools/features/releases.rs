@@ -22,7 +22,8 @@ pub fn print_levels(release: Option<&str>) -> Result<(), String> {
     Ok(())
 }
 
-/// Prints what the level of a feature needs. Each tool has its own message for an unknown level.
+/// Prints the dependencies of a feature's level. `unknown_level` supplies the error for an invalid
+/// level, because each tool words it differently.
 pub fn print_dependencies(
     name: &str,
     level: i16,

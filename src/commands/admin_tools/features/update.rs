@@ -98,6 +98,7 @@ async fn send(
     response.map_err(|error| ClientFailure::Request(error.into()))
 }
 
+/// The level that the command line requests for each feature.
 fn wanted_levels(call: &Call) -> Result<Levels<'_>, String> {
     let verb = call.command.name;
     if let Some(release) = call.value(RELEASE_VERSION.long) {
@@ -107,6 +108,7 @@ fn wanted_levels(call: &Call) -> Result<Levels<'_>, String> {
         let version = parse_release(release)?;
         let levels = FEATURES.iter();
         let levels = levels.map(|feature| (feature.name, feature.default_level(version)));
+        // Level 0 disables a feature, which an upgrade cannot request.
         let levels = levels.filter(|(_, level)| verb != "upgrade" || *level > 0);
         return Ok(levels.chain([(METADATA_VERSION, version.0)]).collect());
     }
@@ -132,7 +134,7 @@ fn wanted_levels(call: &Call) -> Result<Levels<'_>, String> {
     }
 }
 
-/// The checks of Java's admin client.
+/// Applies the checks that Java's admin client makes before it sends an update.
 fn check_update(verb: &str, name: &str, level: i16) -> Result<(), &'static str> {
     match level {
         0 if verb == "upgrade" => Err(

@@ -79,7 +79,7 @@ fn check_arguments(call: &Call) -> Result<(), &'static str> {
     }
 }
 
-/// The voter that is furthest behind, and for how long if that is known.
+/// The voter that is furthest behind, and its lag in milliseconds if that is known.
 fn slowest_voter(quorum: &Quorum) -> (&Replica, Option<i64>) {
     let slowest = quorum.voters.iter().min_by_key(|it| it.log_end_offset);
     let slowest = slowest.unwrap_or(&quorum.leader);
@@ -147,6 +147,7 @@ fn lag(quorum: &Quorum, replica: &Replica) -> i64 {
     end.saturating_sub(replica.log_end_offset)
 }
 
+/// Formats a replica as the JSON-like object that `--status` prints.
 fn object(replica: &Replica) -> String {
     let mut fields = vec![format!("\"id\": {}", replica.id)];
     if replica.directory != Uuid::ZERO {
@@ -160,7 +161,7 @@ fn object(replica: &Replica) -> String {
     format!("{{{}}}", fields.join(", "))
 }
 
-/// A row for each node, with ages instead of timestamps if the time is given.
+/// A row for each node, the leader first. With `now_ms`, times are shown as ages.
 fn replication(quorum: &Quorum, now_ms: Option<i64>) -> Vec<[String; 7]> {
     let time = |timestamp: Option<i64>| match now_ms.zip(timestamp) {
         // The clock of the leader may be ahead of this one.

@@ -36,7 +36,8 @@ const UNREGISTER: Argument = Argument::flag(
 pub(super) const ADD_ARGUMENTS: &[Argument] = &[DRY_RUN];
 pub(super) const REMOVE_ARGUMENTS: &[Argument] = &[ID, DIRECTORY_ID, DRY_RUN, UNREGISTER];
 
-/// Adds the controller that has these options. Its metadata directory must be on this machine.
+/// Adds the controller whose configuration file is `properties` as a voter. Its metadata directory
+/// must be on this machine.
 pub(super) async fn add(call: &Call, properties: &ClientProperties) -> Result<(), Exception> {
     let id = controller_id(properties)?;
     let directory = directory_id(metadata_directory(properties)?)?;
@@ -56,7 +57,7 @@ pub(super) async fn add(call: &Call, properties: &ClientProperties) -> Result<()
     Ok(())
 }
 
-/// Kafka's messages do not say which mistake usually causes them.
+/// Logs the likely cause of an error, which Kafka's messages do not name, and wraps the error.
 fn explain_refusal(id: i32, error: Exception) -> Exception {
     if error.is(ErrorCode::DuplicateVoter) {
         warn!("If the disk of controller {id} was replaced, run remove-controller first.");
@@ -121,6 +122,7 @@ async fn unregister(call: &Call, properties: &ClientProperties, id: i32) -> Resu
     Ok(())
 }
 
+/// The error for a failed `--unregister`, with the command that unregisters the controller.
 fn still_registered(action: &str, id: i32, cause: &Exception) -> Exception {
     Exception::terse(format!(
         "Failed to {action} {id}: {}. To unregister the controller from the cluster, run \
@@ -161,6 +163,7 @@ fn metadata_directory(properties: &ClientProperties) -> Result<&str, Exception> 
     directory.ok_or_else(|| not_of_a_controller("Neither metadata.log.dir nor log.dirs were found"))
 }
 
+/// Reads the directory id from the `meta.properties` file in a metadata directory.
 fn directory_id(directory: &str) -> Result<Uuid, Exception> {
     let file = Path::new(directory).join("meta.properties");
     if !Disk.exists(&file) {

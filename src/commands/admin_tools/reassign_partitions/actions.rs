@@ -1,4 +1,7 @@
 //! Executes, verifies and cancels a plan, and lists the reassignments in progress.
+//!
+//! Errors are "plain" (`outcome::is_plain`) when the tool runs under its short name, as
+//! `barnabas NAME`. Under the name of Kafka's script, they are reported as that script does.
 
 use std::collections::BTreeMap;
 
@@ -70,7 +73,8 @@ pub(super) async fn execute(
     directories::start_moves(admin, plan.directories.clone(), settings.timeout).await
 }
 
-/// A broker that is stopped or fenced counts as unknown, since a move to it would never end.
+/// Checks that all brokers of the plan are live. A stopped or fenced broker is reported as unknown,
+/// because a move to it would never finish.
 async fn check_brokers(admin: &mut Admin, plan: &Plan) -> Result<(), Exception> {
     let nodes = replicas::live_brokers(admin).await?;
     let is_unknown = |id: &i32| !nodes.iter().any(|node| node.id == *id);
@@ -82,6 +86,7 @@ async fn check_brokers(admin: &mut Admin, plan: &Plan) -> Result<(), Exception> 
     }
 }
 
+/// The current replicas of the plan's partitions. Fails if one of them does not exist.
 async fn current_replicas(admin: &mut Admin, plan: &Plan) -> Result<Assignment, Exception> {
     let mut current = replicas::current(admin, &plan.topics(), MissingTopic::Fails).await?;
     current.retain(|partition, _| plan.partitions.contains_key(partition));
@@ -95,6 +100,7 @@ async fn current_replicas(admin: &mut Admin, plan: &Plan) -> Result<Assignment, 
     )))
 }
 
+/// Returns an error that lists the failed partitions under `heading`, if there are any.
 fn refuse_failed(
     heading: &str,
     failed: &BTreeMap<TopicPartition, Exception>,
@@ -109,7 +115,8 @@ fn refuse_failed(
     Err(Exception::terse(format!("{heading}\n{lines}")).with_plain_message(plain))
 }
 
-/// The throttles stay while any partition moves, also one of another plan.
+/// Prints the state of each move in the plan, and removes the throttles once nothing moves. They
+/// stay while any partition is being reassigned, even by another plan.
 pub(super) async fn verify(
     admin: &mut Admin,
     plan: &Plan,
@@ -179,13 +186,13 @@ pub(super) async fn cancel(
             join(ongoing.keys(), ",")
         ));
     }
-    // A move to the directory in which a replica is cancels its move to another one.
+    // Moving a replica to its current directory cancels its move to another one.
     let places = directories::find(admin, &plan.directories).await?;
     let moving = places.into_iter().filter(|(_, it)| it.future.is_some());
     let back = moving.filter_map(|(replica, place)| Some((replica, place.current?)));
     let back: Directories = back.collect();
     if back.is_empty() {
-        // Kafka's tool ends no line here.
+        // Kafka's tool prints no line break here.
         print_text("None of the specified partition moves are active.");
     }
     directories::start_moves(admin, back, settings.timeout).await?;
@@ -196,8 +203,8 @@ pub(super) async fn cancel(
     }
 }
 
-/// A broker that is down keeps its throttles and fails the tool, but the others and the topics lose
-/// theirs.
+/// Removes the throttles of the plan's topics, of its brokers and of all live brokers. A broker
+/// that is down keeps its throttles and causes an error, but the others are still cleared.
 async fn clear_throttles(admin: &mut Admin, plan: &Plan) -> Result<(), Exception> {
     let mut brokers = plan.brokers();
     let nodes = replicas::live_brokers(admin).await?;

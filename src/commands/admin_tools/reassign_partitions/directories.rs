@@ -17,7 +17,7 @@ use barnabas_tool_support::output::print_line;
 /// The time between requests while a broker has not created a replica yet.
 const BACKOFF: Duration = Duration::from_millis(100);
 
-/// Where a replica is, and where it is being copied to.
+/// The log directory of a replica, and the one to which it is being copied.
 #[derive(Debug, Default)]
 pub(super) struct Place {
     pub(super) current: Option<String>,
@@ -31,7 +31,7 @@ impl Place {
         self.current.is_some() && last == Some(target)
     }
 
-    /// How far a replica has come on its way to the directory `target`.
+    /// Describes the progress of the replica's move to the directory `target`.
     pub(super) fn describe(&self, replica: &Replica, target: &str) -> String {
         let Replica { broker, partition } = replica;
         match (self.current.as_deref(), self.future.as_deref()) {
@@ -95,7 +95,8 @@ pub(super) async fn find(
     Ok(places)
 }
 
-/// Starts moves. A broker that is about to get a replica accepts its move once it has created it.
+/// Starts moves between log directories, and retries for up to `timeout`: a broker that is about to
+/// receive a replica accepts the move only after it has created the replica.
 pub(super) async fn start_moves(
     admin: &mut Admin,
     mut pending: Directories,
@@ -131,7 +132,8 @@ pub(super) async fn start_moves(
     }
 }
 
-/// Returns the replicas whose move has started.
+/// Asks one broker to move replicas, and returns those whose move has started. A replica that the
+/// broker does not have yet is omitted, so that the caller retries it.
 async fn request_moves(
     admin: &mut Admin,
     broker: i32,

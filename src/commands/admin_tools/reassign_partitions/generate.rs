@@ -21,6 +21,7 @@ const KEYS: Keys = Keys {
     entry: &["topic"],
 };
 
+/// The inputs of `--generate`.
 pub(super) struct Request {
     topics: Vec<String>,
     brokers: Vec<i32>,
@@ -49,7 +50,8 @@ impl Request {
         })
     }
 
-    /// Leaves out brokers that the cluster does not list, as Kafka's tool does.
+    /// The requested brokers among `nodes`. Ids that the cluster does not list are left out, as in
+    /// Kafka's tool. Fails if only some of the brokers have a rack.
     fn usable<'a>(&self, nodes: &'a [Node]) -> Result<Vec<UsableBroker<'a>>, Exception> {
         let chosen = nodes.iter();
         let chosen = chosen.filter(|node| self.brokers.contains(&node.id));
@@ -94,7 +96,7 @@ pub(super) async fn run(admin: &mut Admin, request: &Request) -> Result<(), Exce
     Ok(())
 }
 
-/// Each topic gets the replication factor of its first partition.
+/// Places all partitions anew. Each topic gets the replication factor of its first partition.
 fn propose(current: &Assignment, brokers: &[UsableBroker<'_>]) -> Result<Assignment, Exception> {
     let mut proposed = Assignment::new();
     for (topic, indexes) in by_topic(current.keys()) {

@@ -49,7 +49,8 @@ async fn run(options: Options) -> ExitCode {
     }
 }
 
-/// Reports mistakes in the files before it waits for the cluster.
+/// Runs an action. The connection is awaited only after the files are read, so that a mistake in
+/// them is reported without waiting for the cluster.
 async fn execute(action: Action, options: &Options) -> Result<(), Exception> {
     let properties = ClientProperties::read(options.value(COMMAND_CONFIG.name))?;
     let bootstrap = Bootstrap::of(options);

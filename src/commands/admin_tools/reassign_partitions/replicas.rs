@@ -13,6 +13,7 @@ use barnabas_tool_support::exception::Exception;
 
 pub(super) type Reassignments = BTreeMap<TopicPartition, Reassignment>;
 
+/// How `current` treats a topic that does not exist.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum MissingTopic {
     Fails,
@@ -57,7 +58,8 @@ pub(super) async fn list(admin: &mut Admin) -> Result<Reassignments, Exception> 
     Ok(all.collect())
 }
 
-/// Starts reassignments, or cancels those without replicas. Returns the partitions that failed.
+/// Starts a reassignment for each target, or cancels it if the target is `None`. Returns the
+/// partitions that failed.
 pub(super) async fn alter(
     admin: &mut Admin,
     targets: &[(&TopicPartition, Option<&[i32]>)],

@@ -23,7 +23,8 @@ pub(super) struct Move {
 
 pub(super) type Moves = BTreeMap<TopicPartition, Move>;
 
-/// The moves of a plan together with those in progress, since a topic has one list for all of them.
+/// Combines the moves of a plan with those in progress, because a topic's lists of throttled
+/// replicas must cover both.
 pub(super) fn moves(ongoing: &Reassignments, current: &Assignment, wanted: &Assignment) -> Moves {
     let mut moves = Moves::new();
     for (partition, reassignment) in ongoing {

@@ -1,4 +1,7 @@
 //! `--delete`, `--delete-offsets` and `--reset-offsets`: the changes of groups without members.
+//!
+//! Errors are "plain" (`outcome::is_plain`) when the tool runs under its short name, as
+//! `barnabas NAME`. Under the name of Kafka's script, they are reported as that script does.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -19,7 +22,8 @@ use barnabas_tool_support::outcome;
 use barnabas_tool_support::output::Width::{Fit, Fixed};
 use barnabas_tool_support::output::print_line;
 
-/// DeleteGroups deletes groups of any type, so the list of share groups is checked first.
+/// Deletes the selected groups. DeleteGroups would delete a group of any type, so each id is first
+/// checked against the list of share groups.
 pub(super) async fn delete_groups(admin: &mut Admin, options: &Options) -> Result<(), Failure> {
     let states = list_groups(admin).await?;
     let ids: BTreeSet<&str> = if options.has("all-groups") {
@@ -81,6 +85,7 @@ pub(super) async fn delete_offsets(admin: &mut Admin, id: &str, options: &Option
     print_columns([("TOPIC", Fit(15)), ("STATUS", Fixed(0))], rows, false);
 }
 
+/// The errors that concern the whole group, and are printed above the table.
 const ERRORS_OF_GROUP: [ErrorCode; 4] = [
     ErrorCode::GroupAuthorizationFailed,
     ErrorCode::GroupIdNotFound,
@@ -88,12 +93,14 @@ const ERRORS_OF_GROUP: [ErrorCode; 4] = [
     ErrorCode::NonEmptyGroup,
 ];
 
+/// The errors that concern one topic, and appear only in its row of the table.
 const ERRORS_OF_TOPIC: [ErrorCode; 2] = [
     ErrorCode::TopicAuthorizationFailed,
     ErrorCode::UnknownTopicOrPartition,
 ];
 
-/// Returns why the offsets of a group cannot be reset. A reset creates a missing group.
+/// Fails if the group has members or cannot be described. A missing group is accepted, because a
+/// reset creates it.
 pub(super) async fn check_inactive(admin: &mut Admin, id: &str) -> Result<(), String> {
     match admin
         .describe_share_group(id)
@@ -128,8 +135,8 @@ pub(super) async fn reset_offsets(
     if matches!(scenario, Scenario::Current)
         && let Some((topic, index)) = partitions.iter().find(is_unknown)
     {
-        // A broker reports an absent share coordinator this way too. The end of the log in place
-        // of the offset would skip the whole backlog.
+        // A broker also reports no start offset if the share coordinator is unavailable. Falling
+        // back to the end of the log would then skip the whole backlog.
         let message = format!("The current start offset of {topic}-{index} is not known.");
         return Err(Exception::new("java.lang.IllegalStateException", message).into());
     }

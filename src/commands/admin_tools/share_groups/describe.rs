@@ -83,7 +83,7 @@ pub(super) async fn describe(admin: &mut Admin, options: &Options) -> Result<(),
     Ok(())
 }
 
-/// The fields of the form that the options select.
+/// The JSON fields that `--state`, `--members` or the default `--offsets` adds to a group.
 async fn json_fields(
     admin: &mut Admin,
     group: &Group,

@@ -85,7 +85,8 @@ async fn run(options: Options) -> ExitCode {
     }
 }
 
-/// Returns why a group cannot be reset, which Kafka's tool reports in another way than failures.
+/// Runs the action. Returns `Some` with the reason if a reset is refused, which Kafka's tool
+/// reports differently from other failures.
 async fn execute(options: &Options) -> Result<Option<String>, Failure> {
     let admin = &mut connect(options).await?;
     if options.has("list") {

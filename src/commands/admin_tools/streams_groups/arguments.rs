@@ -14,6 +14,7 @@ const ACTIONS: [&str; 5] = [
     "reset-offsets",
     "delete-offsets",
 ];
+/// The options that select what `--describe` shows.
 const FORMS: [&str; 4] = ["members", "offsets", "state", "topology"];
 
 /// The error is Kafka's message.
@@ -109,7 +110,8 @@ fn check_reset(options: &Options) -> Checked {
     Err(format!("Option [reset-offsets] {rule}"))
 }
 
-/// Checks the options that add something to a reset or a deletion.
+/// Checks that `--execute`, `--dry-run` and the options that delete internal topics have an action
+/// that accepts them.
 fn check_additions(options: &Options) -> Result<(), &'static str> {
     let resets = options.has("reset-offsets");
     let executes = options.has("execute");

@@ -1,4 +1,7 @@
 //! `--delete`, and the deletion of internal topics with a group or after a reset.
+//!
+//! Errors are "plain" (`outcome::is_plain`) when the tool runs under its short name, as
+//! `barnabas NAME`. Under the name of Kafka's script, they are reported as that script does.
 
 use std::collections::BTreeSet;
 
@@ -16,7 +19,8 @@ use barnabas_tool_support::options::Options;
 use barnabas_tool_support::outcome;
 use barnabas_tool_support::output::{print_line, print_single_line};
 
-/// DeleteGroups deletes groups of any type, so the list of streams groups is checked first.
+/// Deletes the selected groups, and their internal topics if requested. DeleteGroups would delete a
+/// group of any type, so each id is first checked against the list of streams groups.
 pub(super) async fn delete_groups(admin: &mut Admin, options: &Options) -> Result<(), Failure> {
     let listed = all_groups(admin).await?;
     let mut results = Vec::new();
@@ -51,8 +55,8 @@ pub(super) async fn delete_groups(admin: &mut Admin, options: &Options) -> Resul
     Ok(())
 }
 
-/// Returns the topics to delete with the group. Only the group has their names, so it stays if they
-/// cannot be read.
+/// Deletes an empty group, and returns the internal topics to delete with it. Their names are
+/// stored only in the group, so the group is kept if they cannot be read.
 async fn delete_group(
     admin: &mut Admin,
     id: &str,
@@ -79,7 +83,7 @@ async fn delete_group(
     Ok(topics)
 }
 
-/// Prints the topics that remain, and returns the first error.
+/// Deletes topics, reports each one that fails, and returns the first error.
 async fn delete_topics(admin: &mut Admin, topics: &[String]) -> Result<(), Exception> {
     let outcomes = admin.delete_topics(topics).await;
     for (at, topic) in topics.iter().enumerate() {
@@ -99,8 +103,9 @@ async fn delete_topics(admin: &mut Admin, topics: &[String]) -> Result<(), Excep
     all_succeeded(outcomes)
 }
 
-/// Deletes the topics that the options name. `streams` is `None` if no streams group was reset. Its
-/// topics then stay, since the application would go on from its old offsets without its state.
+/// Deletes the internal topics that the options name. `streams` is `None` if no streams group was
+/// reset. The topics are then kept, because the application would otherwise continue from its old
+/// offsets without its state.
 pub(super) async fn delete_topics_after_reset(
     admin: &mut Admin,
     id: &str,
@@ -134,8 +139,8 @@ pub(super) async fn delete_topics_after_reset(
     }
 }
 
-/// The internal topics that have the names of this application. A member may declare any topic as
-/// internal, so the others are only reported.
+/// The group's internal topics that are safe to delete. A member may declare any topic as internal,
+/// so a topic whose name does not follow the Kafka Streams pattern is only reported.
 fn own_topics(streams: &StreamsGroup) -> Vec<String> {
     let id = &streams.group.id;
     let mut own = Vec::new();
@@ -152,6 +157,7 @@ fn own_topics(streams: &StreamsGroup) -> Vec<String> {
     own
 }
 
+/// Whether a topic is named as Kafka Streams names the internal topics of this application.
 fn is_named_as_internal(topic: &str, application: &str) -> bool {
     const ENDINGS: [&str; 4] = [
         "-changelog",
@@ -159,6 +165,7 @@ fn is_named_as_internal(topic: &str, application: &str) -> bool {
         "-subscription-registration-topic",
         "-subscription-response-topic",
     ];
+    // The topics of foreign-key joins have one of these, followed by `-NUMBER-topic`.
     const NUMBERED: [&str; 2] = [
         "-KTABLE-FK-JOIN-SUBSCRIPTION-REGISTRATION",
         "-KTABLE-FK-JOIN-SUBSCRIPTION-RESPONSE",

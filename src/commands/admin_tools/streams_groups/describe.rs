@@ -63,7 +63,7 @@ pub(super) async fn describe(admin: &mut Admin, options: &Options) -> Result<Exi
     Ok(exit_code)
 }
 
-/// The fields of the form that the options select.
+/// The JSON fields that `--state`, `--members` or the default `--offsets` adds to a group.
 async fn json_fields(
     admin: &mut Admin,
     streams: &StreamsGroup,
@@ -105,8 +105,8 @@ fn tasks_json(tasks: &Tasks) -> Value {
     })
 }
 
-/// The rows of the active tasks. JSON also has the other inputs with an offset, so that it shows the
-/// lag of an application that has stopped.
+/// A row for each partition of the active tasks. With `--json`, other input partitions with a
+/// committed offset are included too, to show the lag of an application that has stopped.
 async fn offset_rows(
     admin: &mut Admin,
     streams: &StreamsGroup,
@@ -125,6 +125,7 @@ async fn offset_rows(
     let ends = offsets_at(admin, &partitions, LATEST).await?;
     let rows = partitions.into_iter().map(|partition| {
         let end = ends[&partition];
+        // Without a committed offset, the lag counts from the start of the log.
         let next = match results.get(&partition) {
             Some(result) => result.as_ref().ok().map(|it| it.offset),
             None => Some(starts[&partition]),
@@ -201,7 +202,7 @@ fn print_members(streams: &StreamsGroup, is_verbose: bool) {
     let columns = [
         Column::new("GROUP", Fit(15)),
         Column::new("TARGET-ASSIGNMENT-EPOCH", Fixed(25)).only_if(is_verbose),
-        // Kafka's tool has no space after this column of 15.
+        // Kafka's tool pads this column to 15 without a separator. Here the separator is the 15th.
         Column::new("TOPOLOGY-EPOCH", Fixed(14)).only_if(is_verbose),
         Column::new("MEMBER", Fit(15)),
         Column::new("MEMBER-PROTOCOL", Fixed(15)).only_if(is_verbose),

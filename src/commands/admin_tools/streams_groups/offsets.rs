@@ -48,6 +48,8 @@ pub(super) async fn reset(admin: &mut Admin, options: &Options) -> Result<(), Fa
     Ok(())
 }
 
+/// Computes the new offsets of one group. With `--execute`, commits them and deletes the internal
+/// topics that the options name.
 async fn reset_group(
     admin: &mut Admin,
     options: &Options,
@@ -72,6 +74,7 @@ async fn reset_group(
     if !options.has("all-input-topics") {
         check_existence(admin, &partitions).await?;
     }
+    // A selected partition without a committed offset does not belong to this group.
     let is_foreign = !partitions.iter().all(|it| committed.contains_key(it));
     let offsets = if is_foreign {
         print_failure(format_args!(
@@ -100,6 +103,7 @@ async fn committed(admin: &mut Admin, id: &str) -> Result<Offsets, Exception> {
     Ok(found.map(|(at, next)| (at, next.offset)).collect())
 }
 
+/// The partitions of the topology's source topics in which the group has an offset.
 fn source_partitions(streams: &StreamsGroup, committed: &Offsets) -> Vec<Partition> {
     let partitions = committed
         .keys()

@@ -51,6 +51,7 @@ pub(super) fn to_text(graph: &TopologyDescription) -> String {
     text
 }
 
+/// Formats a node with its predecessors and successors. `all` has the nodes of its sub-topology.
 fn node_text(node: &Node, all: &[&Node]) -> String {
     let name = &node.name;
     let before = all.iter().filter(|it| it.successors.contains(name));

@@ -1,9 +1,10 @@
-//! What the keys have selected.
+//! The state of the live view that key presses change: the table, its order and its scrolling.
 
 use crossterm::event::{KeyCode, KeyEvent, KeyModifiers};
 
 use super::tables::{Selection, Sort};
 
+/// The number of tables: partitions, topics, groups and problems.
 const TABLES: usize = 4;
 
 #[derive(Clone, Copy, Debug)]
@@ -11,18 +12,20 @@ pub(super) struct Controls {
     pub(super) selection: Selection,
     /// The table that fills the screen; `None` while all are shown.
     pub(super) table: Option<usize>,
-    /// The first row of this table.
+    /// The index of the first visible row of that table. It is clamped when the table is drawn.
     pub(super) scroll: usize,
 }
 
 /// How far a table can be scrolled on the present screen.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Scrolling {
+    /// The number of rows that fit on the screen.
     pub(super) page: usize,
+    /// The highest useful value of `Controls::scroll`, which shows the last page.
     pub(super) end: usize,
 }
 
-/// What a key asks of the program beside a change of the controls.
+/// An action that a key press requires of the caller.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Request {
     Quit,
@@ -38,6 +41,7 @@ impl Controls {
         }
     }
 
+    /// Applies a key press, and returns the action that the caller must take, if any.
     pub(super) fn press(&mut self, key: KeyEvent, scrolling: Scrolling) -> Option<Request> {
         let has_control = key.modifiers.contains(KeyModifiers::CONTROL);
         let row = self.scroll.min(scrolling.end);
@@ -48,6 +52,7 @@ impl Controls {
             }
             (KeyCode::Char('l'), true) => return Some(Request::Repaint),
             (KeyCode::Tab | KeyCode::Right, _) => self.turn_to(page + 1),
+            // There are `TABLES + 1` pages in a cycle, so adding `TABLES` goes back by one.
             (KeyCode::BackTab | KeyCode::Left, _) => self.turn_to(page + TABLES),
             (KeyCode::Char(digit @ '0'..='4'), false) => {
                 self.turn_to(digit as usize - '0' as usize)

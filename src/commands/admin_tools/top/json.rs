@@ -10,7 +10,7 @@ use barnabas_admin::sampling::figure::Figure;
 use barnabas_admin::sampling::sample::{BrokerState, Group, GroupKind, Sample, Topic};
 use barnabas_admin::sampling::traffic::TopicTraffic;
 
-/// The text is `null` for a monitor without a sample.
+/// Formats the monitor's current sample, or `null` if it has none.
 pub(super) fn format(monitor: &Monitor, has_internal_topics: bool) -> String {
     let out = monitor.current();
     let out = out.map_or(Value::Null, |it| cluster(monitor, it, has_internal_topics));

@@ -1,5 +1,5 @@
-//! The live view. Samples are taken beside the handling of keys and signals, so a request that
-//! hangs delays neither.
+//! The live view. Samples of the cluster are taken concurrently with the handling of keys and
+//! signals, so a request that hangs delays neither.
 
 use std::io;
 use std::process::ExitCode;
@@ -18,7 +18,8 @@ use barnabas_admin::sampling::sample::Sample;
 use barnabas_admin::sampling::sampler::Sampler;
 use barnabas_os::{clock, tasks};
 
-/// The latest time for the first rates, and the time between two checks for a late sample.
+/// The longest delay before the second sample, which yields the first rates. It is also how often
+/// the view checks whether a sample is late.
 const SECOND: Duration = Duration::from_secs(1);
 
 /// The number of keys that can wait to be handled.
@@ -55,6 +56,7 @@ struct Inputs {
     interval: Duration,
 }
 
+/// Redraws the screen after each terminal event and each sample, until a key quits.
 async fn show(
     terminal: &mut Terminal,
     mut inputs: Inputs,
@@ -89,6 +91,8 @@ async fn show(
                 }
             }
             Some(sampled) = inputs.samples.recv() => {
+                // A failure of the first sample ends the view. Later failures are shown on the
+                // screen.
                 monitor.update(if monitor.sample.is_none() { Ok(sampled?) } else { sampled });
                 overview = Overview::new(&monitor, controls.selection);
                 sampled_at = clock::now();
@@ -98,6 +102,7 @@ async fn show(
     }
 }
 
+/// Sends a sample of the cluster every `interval`, until the receiver is dropped.
 async fn take_samples(
     mut sampler: Sampler,
     interval: Duration,
@@ -109,13 +114,13 @@ async fn take_samples(
         if samples.send(sampler.sample().await).await.is_err() {
             return;
         }
-        // A cluster that answers slowly gets a pause as well.
+        // Pause for at least half a period, so that a slow cluster is not polled nonstop.
         clock::sleep_until((started + period).max(clock::now() + period / 2)).await;
         period = interval;
     }
 }
 
-/// Reads keys and changes of the size in a thread, which ends with the process.
+/// Reads key presses and terminal resizes in a thread that lives until the process exits.
 fn read_events() -> io::Result<mpsc::Receiver<io::Result<Event>>> {
     let (sender, events) = mpsc::channel(EVENTS_MAX);
     tasks::spawn_thread(

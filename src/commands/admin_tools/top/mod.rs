@@ -5,7 +5,7 @@
 //! - `problems`: what is out of sync.
 //! - `tables`: the cells of the four tables.
 //! - `snapshot`, `json`: one sample as plain text, and as JSON.
-//! - `controls`: what the keys have selected.
+//! - `controls`: the state that key presses change.
 //! - `screen`: the lines of a terminal of any size.
 //! - `shorten`: names in narrow columns.
 //! - `terminal`: takes the terminal over, draws on it, and restores it.

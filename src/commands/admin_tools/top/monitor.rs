@@ -1,4 +1,7 @@
 //! The latest sample of a cluster, with the rates and the trends that lead up to it.
+//!
+//! A sample is the state of the cluster at one time. A `Figure` is a number that may also be
+//! unknown or only a lower bound (`or_more`).
 
 use std::collections::BTreeMap;
 
@@ -58,11 +61,12 @@ impl Monitor {
         }
     }
 
-    /// The sample, unless the cluster has been unreachable since.
+    /// The latest sample, or `None` if the last attempt to take one has failed.
     pub(super) fn current(&self) -> Option<&Sample> {
         self.sample.as_ref().filter(|_| self.failure.is_none())
     }
 
+    /// Stores a new sample and derives the rates and lags from it, or records why it has failed.
     pub(super) fn update(&mut self, sampled: Result<Sample, String>) {
         self.failure = sampled.as_ref().err().cloned();
         let Ok(mut sample) = sampled else {
@@ -91,6 +95,7 @@ impl Monitor {
     }
 }
 
+/// Computes a group's lag in `sample`, adds it to the group's `history`, and derives the trend.
 fn group_lag(
     sample: &Sample,
     sums: &LagSums<'_>,

@@ -3,12 +3,15 @@
 use barnabas_admin::sampling::figure::Figure;
 use barnabas_admin::sampling::sample::{BrokerState, Partition, Sample, Topic};
 
-/// The kinds of problems. Those of brokers come first as the likely cause, then the gravest.
+/// The kinds of problems in the order of display: first those of brokers, which are the likely
+/// cause, and then those of partitions, the most severe first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Kind {
+    /// A broker is stopped or fenced.
     Missing,
     Unreachable,
     Offline,
+    /// A partition has fewer in-sync replicas than `min.insync.replicas`.
     BelowMinimum,
     LeaderUnreachable,
     UnderReplicated,
@@ -42,7 +45,7 @@ pub(super) struct Problem {
     pub(super) detail: String,
 }
 
-/// All problems in the order of their kinds. A partition is listed once, with its gravest.
+/// All problems, ordered by kind. A partition is listed once, with its most severe problem.
 pub(super) fn find(sample: &Sample) -> Vec<Problem> {
     let brokers = sample.brokers.iter().filter_map(|(id, state)| {
         let (kind, detail) = match state {
@@ -75,6 +78,7 @@ pub(super) fn find(sample: &Sample) -> Vec<Problem> {
     problems
 }
 
+/// The most severe problem of a partition, if it has any.
 fn kind(sample: &Sample, topic: &Topic, partition: &Partition) -> Option<Kind> {
     let Some(leader) = partition.leader else {
         return Some(Kind::Offline);
@@ -84,6 +88,7 @@ fn kind(sample: &Sample, topic: &Topic, partition: &Partition) -> Option<Kind> {
         Some(Kind::BelowMinimum)
     } else if sample.brokers.get(&leader) != Some(&BrokerState::Reachable) {
         Some(Kind::LeaderUnreachable)
+    // Replicas that a reassignment is still adding do not count as under-replication.
     } else if in_sync + partition.adding.len() < partition.replicas.len() {
         Some(Kind::UnderReplicated)
     } else {

@@ -7,13 +7,14 @@ use super::shorten::{head, short_forms, without_end, without_middle};
 use super::tables::{Column, Line, Overview, Row, Sort, Table, Tone};
 use barnabas_tool_support::columns::{Align, GAP, pad, width};
 
-/// Columns are omitted before names are cut to less than this, or than a third of the terminal.
+/// The width that the column of names should keep, at most a third of the terminal. Other columns
+/// are omitted before names are cut shorter.
 const NAME_WIDTH_WANTED: usize = 24;
 
 /// The room for a title with its numbers.
 const NAME_WIDTH_MIN: usize = 16;
 
-/// The indexes of the tables, from the one that a low terminal omits first.
+/// The order in which tables are omitted on a terminal with too few rows: topics, problems, groups.
 const OMITTED_FIRST: [usize; 3] = [1, 3, 2];
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -38,7 +39,9 @@ pub(super) fn render(
     let waiting = overdue.map(|age| format!("waiting {} s", age.as_secs()));
     let summary = waiting.iter().chain(&overview.summary).map(String::as_str);
     let mut lines = vec![Line::new(fitting(summary, GAP, size.columns), Tone::Title)];
+    // The status lines take at most a sixth of the rows.
     lines.extend(overview.status.iter().take((size.rows / 6).max(1)).cloned());
+    // The last row lists the keys, unless the terminal has too few rows to spare one.
     let has_keys = size.rows >= 8;
     let room = size
         .rows
@@ -90,6 +93,7 @@ fn fitting<'a>(
     line
 }
 
+/// The last line of the screen, which lists as many key bindings as fit.
 fn keys(controls: Controls, columns: usize) -> String {
     let sort = match controls.selection.sort {
         Sort::Records => "s sort: records",
@@ -109,19 +113,22 @@ fn keys(controls: Controls, columns: usize) -> String {
     fitting(keys.iter().copied(), " | ", columns)
 }
 
-/// Shares the rows among the tables. What one table does not need goes to the others.
+/// Lays out all tables in `room` rows. Rows that one table does not need go to the others.
 fn all_tables(tables: &[Table], room: usize, columns: usize) -> Vec<Line> {
-    // The status line already says that nothing is out of sync.
+    // Omit the last table, that of problems, if it is empty: the status line already says so.
     let is_needed = |(at, table): &(usize, &Table)| at + 1 < tables.len() || !table.rows.is_empty();
     let mut shown: Vec<(usize, &Table)> = tables.iter().enumerate().filter(is_needed).collect();
     for omitted in OMITTED_FIRST {
+        // Each table needs at least its heading and one row.
         if 2 * shown.len() > room {
             shown.retain(|(at, _)| *at != omitted);
         }
     }
+    // An empty line precedes each table if there are at least five rows per table.
     let has_spacing = room >= 5 * shown.len();
     let mut left = room.saturating_sub(shown.len() * (1 + usize::from(has_spacing)));
     let mut heights = vec![0; shown.len()];
+    // Hand out the remaining rows one at a time, to each table that has more to show.
     for round in 0..room {
         for (height, (_, table)) in heights.iter_mut().zip(&shown) {
             if left > 0 && round < table.rows.len().max(1) {
@@ -182,6 +189,8 @@ struct ShownColumn {
 }
 
 impl Layout {
+    /// Fits the visible `rows` into a terminal that is `total` characters wide. Columns are dropped
+    /// by rank until the names have enough room.
     fn new(table: &Table, rows: &[Row], title_width: usize, total: usize) -> Self {
         let last = table.columns.len() - 1;
         let widest = |at: usize| {
@@ -217,7 +226,7 @@ impl Layout {
             columns.retain(|it| it.column.rank != highest);
         }
         if room(&columns) < wanted {
-            // The figures matter more than their headings.
+            // Still too narrow: shrink each column to its cells, even if that cuts its heading.
             columns
                 .iter_mut()
                 .for_each(|it| it.width = widest(it.index).max(1));
@@ -233,7 +242,7 @@ impl Layout {
         }
     }
 
-    /// `cell` returns the text for the index and the width of a column.
+    /// Formats one line of the table. `cell` returns the text for a column's index and width.
     fn line<'a>(&self, name: &str, cell: impl Fn(usize, usize) -> &'a str) -> String {
         let mut line = pad(name, self.name_width, Align::Left);
         for ShownColumn {
@@ -246,7 +255,7 @@ impl Layout {
             let text = if text.contains(' ') {
                 without_end(text, *width)
             } else {
-                // The name of a partition ends with its index.
+                // Keep the end of a name, because that of a partition ends with its index.
                 without_middle(text, *width)
             };
             line = format!("{line}{GAP}{}", pad(&text, *width, column.align));

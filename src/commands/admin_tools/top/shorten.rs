@@ -17,6 +17,7 @@ fn tail(text: &str, columns: usize) -> &str {
     &text[text.len() - fitting_bytes(text.chars().rev(), columns)..]
 }
 
+/// The length in bytes of the leading `characters` that fit into `columns`.
 fn fitting_bytes(characters: impl Iterator<Item = char>, columns: usize) -> usize {
     let mut used = 0;
     let fitting = characters.take_while(|c| {
@@ -45,10 +46,10 @@ pub(super) fn without_middle(text: &str, columns: usize) -> String {
     }
 }
 
-/// The form of each name that fits.
+/// Maps each name to a short form that fits into `columns`.
 ///
-/// Names that are equal without their middle show the place where they differ instead. Names that
-/// are still equal then get a number.
+/// Names are cut in the middle. If that makes several of them equal, they show the part where they
+/// differ instead. Those that are still equal get a number.
 pub(super) fn short_forms<'a>(
     names: impl Iterator<Item = &'a str>,
     columns: usize,
@@ -89,7 +90,7 @@ fn collisions<'a>(names: &BTreeSet<&'a str>, forms: &HashMap<&str, String>) -> V
         .collect()
 }
 
-/// The start of a name, and the part around the byte `at`.
+/// Shortens a name so that the text from byte `at` on, where it differs from others, is visible.
 fn around(name: &str, at: usize, columns: usize) -> String {
     let (before, after) = name.split_at(at);
     let before = without_middle(before, columns / 2);

@@ -1,4 +1,6 @@
 //! The summary and the four tables as printable cells, whatever the size of the output.
+//!
+//! A `Figure` is a number that may also be unknown or only a lower bound.
 
 use std::cmp::Ordering;
 
@@ -25,6 +27,7 @@ pub(super) enum Sort {
     Name,
 }
 
+/// The user's choice of the order, and of whether internal topics are shown.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct Selection {
     pub(super) sort: Sort,
@@ -68,7 +71,7 @@ pub(super) struct Table {
 pub(super) struct Column {
     pub(super) heading: &'static str,
     pub(super) align: Align,
-    /// The width of usual cells. It keeps the columns from moving with every sample.
+    /// The width of a typical cell. It keeps the columns from shifting with every sample.
     pub(super) width: usize,
     /// A narrow terminal omits the columns with the highest rank first, and none of rank 0.
     pub(super) rank: u8,
@@ -195,6 +198,7 @@ fn summary(monitor: &Monitor, sample: &Sample, selection: Selection) -> Vec<Stri
     ]
 }
 
+/// The status line: that all is in sync, or the number of problems of each kind.
 fn status(sample: &Sample, problems: &[Problem]) -> Line {
     let Some(gravest) = problems.first() else {
         if !sample.may_lack_topics() {
@@ -207,6 +211,7 @@ fn status(sample: &Sample, problems: &[Problem]) -> Line {
         };
         return Line::new(unknown, Tone::Warning);
     };
+    // A noun is not repeated: "2 partitions offline, 3 under-replicated".
     let mut last_noun = "";
     let counts = problems.chunk_by(|a, b| a.kind == b.kind).map(|same| {
         let noun = same[0].partition.map_or("broker", |_| "partition");
@@ -237,7 +242,7 @@ struct Figures {
 }
 
 impl Figures {
-    /// The figure that the order and the bars follow.
+    /// The figure by which rows are sorted and bars are scaled.
     fn leading(self, sort: Sort) -> Figure {
         match sort {
             Sort::Records | Sort::Name => self.records,
@@ -246,7 +251,8 @@ impl Figures {
         }
     }
 
-    /// Rows are collected by name, and the sort is stable.
+    /// Compares two rows, the highest figure first. For `Sort::Name` all rows are equal, because
+    /// they are already in the order of their names and the sort is stable.
     fn order(self, other: Self, sort: Sort) -> Ordering {
         if sort == Sort::Name {
             Ordering::Equal
@@ -307,6 +313,7 @@ fn partition_table(monitor: &Monitor, topics: &[(&String, &Topic)], sort: Sort) 
     }
 }
 
+/// A bar for `value`, rounded to the nearest character. `highest` fills `BAR_WIDTH` characters.
 fn bar(value: f64, highest: f64) -> String {
     let is_reached = |step: &u8| value * f64::from(BAR_WIDTH) > (f64::from(*step) + 0.5) * highest;
     "#".repeat((0..BAR_WIDTH).filter(is_reached).count())
@@ -427,7 +434,7 @@ fn problem_table(sample: &Sample, problems: Vec<Problem>) -> Table {
 }
 
 impl Table {
-    /// The title with the number of rows, and with those that are shown unless all are.
+    /// The title, followed by the visible and the total number of rows if only some are shown.
     pub(super) fn heading(&self, first: usize, shown: usize) -> String {
         let title = self.title;
         let total = self.rows.len();

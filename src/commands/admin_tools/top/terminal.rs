@@ -73,6 +73,7 @@ impl Terminal {
         size
     }
 
+    /// Makes the next call of `draw` redraw every line.
     pub(super) fn forget_screen(&mut self) {
         self.drawn.clear();
     }
@@ -90,13 +91,13 @@ impl Terminal {
                 queue!(out, SetForegroundColor(color))?;
             }
             queue!(out, Print(&line.text), SetAttribute(Attribute::Reset))?;
-            // After a full line, the cursor stands on the last character and would erase it.
+            // After a full line, the cursor is on the last character, which clearing would erase.
             if width(&line.text) < self.size.columns {
                 queue!(out, Clear(ClearType::UntilNewLine))?;
             }
         }
         self.drawn = lines;
-        // With this, a terminal that is gone is noticed even if no line has changed.
+        // Always write something, so that a closed terminal is noticed even if no line changed.
         queue!(out, cursor::MoveTo(0, 0))?;
         let mut stdout = io::stdout().lock();
         stdout.write_all(&out)?;
@@ -121,6 +122,7 @@ fn style(tone: Tone) -> (Attribute, Option<Color>) {
     }
 }
 
+/// Leaves the alternate screen and raw mode, and shows the cursor again.
 fn restore() {
     // Both steps fail only if the terminal is gone.
     let _ = execute!(

@@ -6,9 +6,10 @@
 use std::collections::VecDeque;
 use std::time::{Duration, Instant};
 
-/// The default of `auto.commit.interval.ms`, and a second for the delays of a consumer.
+/// The longest expected time between two commits: the default of `auto.commit.interval.ms`, plus a
+/// second for the delays of a consumer.
 const COMMIT_SECONDS: f64 = 6.0;
-/// The age of the oldest sample, which covers several commits.
+/// How long samples are kept for the trend. It covers several commits.
 const WINDOW: Duration = Duration::from_secs(30);
 
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
@@ -29,7 +30,8 @@ pub(super) struct LagHistory {
 }
 
 impl LagHistory {
-    /// Adds the lag in a number of partitions. Sums over other partitions are not comparable.
+    /// Adds a sample of the total lag, summed over `partitions` partitions. The history restarts if
+    /// the lag is unknown or that number changes, because the sums are then not comparable.
     pub(super) fn add(&mut self, now: Instant, lag: Option<f64>, partitions: usize) {
         if lag.is_none() || partitions != self.partitions {
             self.points.clear();
@@ -41,7 +43,7 @@ impl LagHistory {
         }
     }
 
-    /// Fits a line by least squares.
+    /// Fits a line to the samples by least squares, with x in seconds and y in records of lag.
     pub(super) fn trend(&self) -> Trend {
         let (Some((first, _)), Some((last, lag))) = (self.points.front(), self.points.back())
         else {
@@ -62,8 +64,10 @@ impl LagHistory {
         let spread = sum(&|x, _| (x - mean_x).powi(2));
         let slope = sum(&|x, y| (x - mean_x) * (y - mean_y)) / spread;
         let residuals = sum(&|x, y| (y - mean_y - slope * (x - mean_x)).powi(2));
+        // The standard error of the slope. A fitted line leaves `count - 2` degrees of freedom.
         let standard_error = (residuals / (count - 2.0).max(1.0) / spread).sqrt();
         let is_short = last.duration_since(*first).as_secs_f64() < COMMIT_SECONDS;
+        // A slope within two standard errors, or of at most 0.01 records per second, is noise.
         if *lag == 0.0 || slope.abs() <= (2.0 * standard_error).max(0.01) {
             Trend::Steady
         } else if is_short && *lag <= slope * COMMIT_SECONDS {

@@ -50,6 +50,7 @@ async fn marker_at_offset(call: &Call, offset: i64) -> Result<(AbortMarker, Admi
     Ok((marker, admin))
 }
 
+/// Builds the abort marker from `--producer-id`, `--producer-epoch` and `--coordinator-epoch`.
 fn marker_of_arguments(call: &Call) -> Result<AbortMarker, String> {
     let producer_id = call.number("--producer-id").ok_or(
         "The transaction to abort must be identified either with --start-offset (for brokers on \

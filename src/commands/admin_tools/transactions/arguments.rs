@@ -131,7 +131,7 @@ pub(super) fn partition(call: &Call) -> Partition {
 }
 
 /// Connects to the cluster. Kafka's tool connects with its first request, so an unreachable cluster
-/// is a failure of that `action`.
+/// is reported as a failure of `action`, the description of that request.
 pub(super) async fn connect(call: &Call, action: &str) -> Result<Admin, String> {
     let properties = ClientProperties::read(call.value("--command-config"))
         .map_err(failed("load admin client properties"))?;

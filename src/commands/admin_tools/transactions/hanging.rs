@@ -1,4 +1,5 @@
-//! `find-hanging`: the transactions that are open in a partition, but not at a coordinator.
+//! `find-hanging`: finds transactions that are open in a partition, but that no coordinator will
+//! end.
 
 use std::collections::BTreeSet;
 
@@ -68,6 +69,7 @@ pub(super) async fn find(call: &Call) -> Result<(), String> {
     Ok(())
 }
 
+/// Names the DescribeProducers request in an error, with `replica` printed as a Java `Optional`.
 fn describing(partitions: usize, replica: Option<i32>) -> String {
     let broker = replica.map_or_else(|| ".empty".to_owned(), |id| format!("[{id}]"));
     format!("describe producers for {partitions} partitions on broker Optional{broker}")
@@ -97,7 +99,8 @@ async fn list_partitions(
     Ok(partitions)
 }
 
-/// The partitions in which coordinators will end the transactions of these producers.
+/// The (producer id, partition) pairs that belong to a transaction at a coordinator. The
+/// coordinator will end these, so they are not hanging.
 async fn coordinated_partitions(
     admin: &mut Admin,
     producers: BTreeSet<i64>,

@@ -1,4 +1,7 @@
 //! The cells of the tables of the tool, and the messages of its failures.
+//!
+//! Errors are "plain" (`outcome::is_plain`) when the tool runs under its short name, as
+//! `barnabas NAME`. Under the name of Kafka's script, they are reported as that script does.
 
 use serde_json::{Value, json};
 
@@ -7,7 +10,7 @@ use barnabas_admin::transactions::Producer;
 use barnabas_tool_support::exception::Exception;
 use barnabas_tool_support::outcome;
 
-/// Returns the function that words an error as the failure of an action.
+/// Returns a function that formats an error as the failure of `action`.
 pub(super) fn failed<E: Into<Exception>>(action: &str) -> impl Fn(E) -> String {
     move |error| {
         let error = error.into();

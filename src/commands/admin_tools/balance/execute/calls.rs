@@ -1,4 +1,4 @@
-//! The calls that carry a plan out. Each is made once, and can be repeated without harm.
+//! The admin calls that execute a plan. Each makes a single attempt, and is safe to repeat.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -12,7 +12,8 @@ use barnabas_base::text::printable;
 use barnabas_client::{ClientError, Cluster, ClusterOptions, Target};
 use barnabas_protocol::error::{ErrorCode, Refusal};
 
-/// The error codes that only mean that the cluster has moved on, which the next look at it shows.
+/// Error codes that mean only that the cluster's state has changed since it was last read. They are
+/// ignored, because the next poll shows the new state.
 const OUTDATED: [ErrorCode; 4] = [
     ErrorCode::UnknownTopicOrPartition,
     ErrorCode::NoReassignmentInProgress,
@@ -38,7 +39,7 @@ impl fmt::Display for Failure {
 impl From<ClientError> for Failure {
     fn from(error: ClientError) -> Self {
         let why = printable(&error.to_string());
-        // A broker that ends during a handshake is no reason to give up.
+        // A broker that stops during the TLS handshake is no reason to give up.
         if error.is_unreachable() || matches!(error, ClientError::TlsFailed { .. }) {
             Self::Passing(why)
         } else {
@@ -47,7 +48,7 @@ impl From<ClientError> for Failure {
     }
 }
 
-/// The values of two options for each resource; `None` for one that is not set.
+/// The values of two options by resource name; `None` for an option that is not set.
 pub(super) type OptionPairs = BTreeMap<String, [Option<String>; 2]>;
 
 pub(super) struct Calls(Admin);
@@ -59,7 +60,7 @@ impl Calls {
         Ok(Self(admin))
     }
 
-    /// The unfenced brokers, as of the last look at partitions or topics.
+    /// The unfenced brokers, as of the last call of `partitions` or `topic_names`.
     pub(super) fn live_brokers(&self) -> BTreeSet<i32> {
         self.0.node_ids()
     }
@@ -80,7 +81,7 @@ impl Calls {
         Ok(targets.collect())
     }
 
-    /// Looks at some partitions. The result lacks those that are deleted.
+    /// Reads the current state of some partitions, without sizes. Deleted ones are omitted.
     pub(super) async fn partitions(
         &mut self,
         keys: &[&Key],
@@ -111,7 +112,7 @@ impl Calls {
         Ok(seen)
     }
 
-    /// The sizes of some logs of a broker.
+    /// The size in bytes of each of these partitions on one broker.
     pub(super) async fn sizes(
         &mut self,
         broker: i32,
@@ -128,7 +129,7 @@ impl Calls {
             .collect())
     }
 
-    /// Starts reassignments, and cancels those without replicas.
+    /// Starts a reassignment for each target, or cancels it if the target is `None`.
     pub(super) async fn reassign(
         &mut self,
         targets: &[(&Key, Option<&[i32]>)],
@@ -200,7 +201,7 @@ impl Calls {
     }
 }
 
-/// Returns `None` if the cluster has moved on.
+/// Converts a refusal into a failure of the action `what`, or to `None` if it is in `OUTDATED`.
 fn check<T>(what: &str, outcome: Outcome<T>) -> Result<Option<T>, Failure> {
     match outcome {
         Ok(value) => Ok(Some(value)),
@@ -209,6 +210,7 @@ fn check<T>(what: &str, outcome: Outcome<T>) -> Result<Option<T>, Failure> {
     }
 }
 
+/// Describes a refusal of the action `what`, and classifies it as transient or final.
 fn failure(what: &str, refusal: &Refusal) -> Failure {
     let code = refusal.code;
     let message = printable(refusal.message_or_default());

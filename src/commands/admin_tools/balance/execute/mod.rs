@@ -1,10 +1,13 @@
-//! Carries a plan out: a few partitions at a time, throttled, and then with their elections.
+//! Executes a plan: reassigns a few partitions at a time, throttled, and then elects their leaders.
 //!
-//! The cluster holds all state. The process may end at any moment: running reassignments then end
-//! by themselves, and the next run takes them and their throttles over.
+//! A move is the reassignment of one partition. It "copies" if it adds a replica on another broker,
+//! which is called a receiver. An obstacle is a message that says why a move makes no progress.
+//!
+//! The cluster holds all state. The process may stop at any moment: running reassignments then
+//! finish by themselves, and the next run takes over those that remain and their throttles.
 //!
 //! - `task`: the change of one partition.
-//! - `throttles`: the four options.
+//! - `throttles`: Kafka's four replication throttle options.
 //! - `calls`: the calls of the admin client.
 //! - `progress`: the bar and the lines.
 
@@ -30,10 +33,10 @@ use barnabas_os::clock;
 pub(super) const HOW_TO_GO_ON: &str = "Moves that have started go on, throttled. The same command \
     continues; `barnabas balance --cancel --execute` takes them back and removes the throttles.";
 
-/// The number of partitions without copies that change at the same time.
+/// The limit on concurrent tasks that copy no data. `--batch` limits those that do.
 const WITHOUT_COPIES_MAX: usize = 200;
 
-/// The pause between two looks at the cluster, which grows while no partition changes.
+/// The pause between two polls of the cluster, which grows until a task finishes.
 const PAUSE: Backoff = Backoff::doubling(Duration::from_millis(25));
 const PAUSE_MAX: Duration = Duration::from_millis(500);
 
@@ -41,12 +44,14 @@ const PAUSE_MAX: Duration = Duration::from_millis(500);
 /// seconds, and may pause a copy for as long.
 const STALL: Duration = Duration::from_secs(30);
 
-/// The number of obstacles in the reason for giving up.
+/// The most obstacles that the error message lists when a run times out.
 const OBSTACLES_MAX: usize = 5;
 
 #[derive(Clone, Copy)]
 pub(super) struct Settings {
+    /// The replication rate limit of each broker, in bytes per second.
     pub(super) throttle: f64,
+    /// The most partitions that are copied at the same time.
     pub(super) batch: usize,
     /// The time without progress after which a run gives up.
     pub(super) timeout: Duration,
@@ -59,15 +64,17 @@ pub(super) struct Executor {
     settings: Settings,
 }
 
-/// The tasks of a plan.
+/// The state of the execution of one plan.
 struct Run {
     waiting: VecDeque<Task>,
     active: Vec<Task>,
     /// The partitions whose throttles are to be lifted.
     finished: BTreeSet<Key>,
-    /// The sums without the active tasks.
+    /// The totals of the plan, and the progress of the finished tasks only.
     status: Status,
+    /// The names of the partitions that another client has reassigned or cancelled.
     overruled: Vec<String>,
+    /// When a task last finished or a copy last made progress. The timeout counts from here.
     advanced_at: Instant,
     pause: Backoff,
     /// Why the active tasks have not advanced.
@@ -101,7 +108,7 @@ impl Executor {
         let ended = self.work_off(&mut run).await;
         self.progress.end();
         if let Err(why) = ended {
-            // The reason for the failure matters more than a second one.
+            // Try once to remove the throttles. A failure of that must not hide the first error.
             let _ = self.release(Duration::ZERO).await;
             return Err(format!("{why}\n{HOW_TO_GO_ON}"));
         }
@@ -140,6 +147,7 @@ impl Executor {
         Ok(format!("Cancelled {}.\n", counted(cancelled, "move")))
     }
 
+    /// Removes the throttles that no running move needs, and retries for up to `limit`.
     async fn release(&mut self, limit: Duration) -> Result<(), String> {
         let notes = persist(limit, async || {
             self.throttles.release(&mut self.calls).await
@@ -150,6 +158,8 @@ impl Executor {
         Ok(())
     }
 
+    /// Polls the cluster and advances the tasks until all have finished. Fails on a final error, or
+    /// if nothing makes progress within the timeout.
     async fn work_off(&mut self, run: &mut Run) -> Result<(), String> {
         while run.status.finished < run.status.partitions {
             run.admit(self.settings.batch);
@@ -176,7 +186,7 @@ impl Executor {
         Ok(())
     }
 
-    /// Looks at the active partitions once, and takes the next step of each.
+    /// Polls the active partitions once, and takes the next step of each.
     async fn advance(&mut self, run: &mut Run) -> Result<(), Failure> {
         let keys: Vec<&Key> = run.active.iter().map(|it| &it.key).collect();
         let mut seen = self.calls.partitions(&keys).await?;
@@ -207,6 +217,8 @@ impl Executor {
         Ok(())
     }
 
+    /// Updates the throttles, and sends the elections and reassignments. `steps` has one entry for
+    /// each task of `run.active`, in the same order.
     async fn take_steps(&mut self, run: &mut Run, steps: &[Step]) -> Result<(), Failure> {
         let with = |wanted: Step| {
             let tasks = run.active.iter().zip(steps);
@@ -214,7 +226,8 @@ impl Executor {
                 .filter(move |(_, step)| **step == wanted)
                 .map(|(task, _)| task)
         };
-        // The throttles come first in the metadata, so no broker starts a copy without them.
+        // Set the throttles before reassigning. They then come first in the metadata log, so no
+        // broker starts a copy without them.
         let copying: Vec<&Task> = run.active.iter().filter(|it| it.copies()).collect();
         let rate = self.settings.throttle;
         let notes = self
@@ -259,7 +272,9 @@ impl Executor {
         }
     }
 
-    /// Notes the obstacle of each active task, and returns those to report now with their subjects.
+    /// Stores the obstacle of each active task in `run`, and returns those that deserve a warning
+    /// now as (subject, message). The subject is a broker id or a partition name, and is used to
+    /// avoid repeating a warning.
     fn find_obstacles(
         &self,
         run: &mut Run,
@@ -267,6 +282,7 @@ impl Executor {
         live: &BTreeSet<i32>,
         now: Instant,
     ) -> Vec<(String, String)> {
+        // With a short timeout, warn before the run gives up.
         let patience = STALL.min(self.settings.timeout / 2);
         let mut reported = Vec::new();
         run.obstacles.clear();
@@ -307,6 +323,8 @@ impl Run {
             (
                 !task.was_running,
                 !task.copies(),
+                // The task's relative position among those of its receiver, scaled to the whole
+                // plan. Sorting by it interleaves the receivers.
                 rank * partitions / totals[&receiver(task)],
             )
         });
@@ -327,6 +345,8 @@ impl Run {
         }
     }
 
+    /// Activates waiting tasks in order, up to `batch` tasks that copy and `WITHOUT_COPIES_MAX`
+    /// others. A move that is already running is activated regardless of the limits.
     fn admit(&mut self, batch: usize) {
         while let Some(next) = self.waiting.front() {
             let alike = self.active.iter().filter(|it| it.copies() == next.copies());
@@ -359,7 +379,7 @@ impl Run {
     }
 }
 
-/// Repeats an operation while its failures may pass, until the time is over.
+/// Retries an operation after transient failures, for up to `limit`.
 async fn persist<T>(
     limit: Duration,
     mut operation: impl AsyncFnMut() -> Result<T, Failure>,

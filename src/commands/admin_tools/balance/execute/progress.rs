@@ -20,6 +20,7 @@ const BAR_MAX: usize = 40;
 /// The width of a terminal that reports none.
 const DEFAULT_COLUMNS: usize = 80;
 
+/// The number of partitions and bytes in a plan, and how many of them are done.
 #[derive(Clone, Copy, Default)]
 pub(super) struct Status {
     pub(super) partitions: usize,
@@ -30,11 +31,12 @@ pub(super) struct Status {
 
 pub(super) struct Progress {
     is_terminal: bool,
+    /// Whether the bar is currently drawn on the terminal's last line.
     has_bar: bool,
     /// The time and the copied bytes of the first status, which may include those of earlier runs.
     start: Option<(Instant, f64)>,
     printed_at: Option<Instant>,
-    /// The subjects of the notes that are printed and still apply.
+    /// The brokers and partitions whose obstacles were printed and still apply.
     noted: BTreeSet<String>,
 }
 
@@ -50,6 +52,7 @@ impl Progress {
         }
     }
 
+    /// Redraws the bar on a terminal. Otherwise prints a line every `LINE_INTERVAL` and at the end.
     pub(super) fn show(&mut self, status: Status) {
         let now = clock::now();
         let (started_at, copied_before) = *self.start.get_or_insert((now, status.copied));
@@ -78,7 +81,8 @@ impl Progress {
         print_line(line);
     }
 
-    /// Prints the obstacles whose subjects are new since the last call.
+    /// Takes (subject, message) pairs, and prints a warning for each subject that the previous call
+    /// did not have.
     pub(super) fn note_obstacles(&mut self, obstacles: Vec<(String, String)>) {
         let noted = std::mem::take(&mut self.noted);
         for (subject, line) in obstacles {
@@ -89,7 +93,7 @@ impl Progress {
         }
     }
 
-    /// Leaves the bar as it is, and starts anew.
+    /// Ends the line of the bar, and resets the state for the next plan.
     pub(super) fn end(&mut self) {
         if self.has_bar {
             print_line("");
@@ -105,6 +109,7 @@ impl Status {
         (self.copied + self.finished as f64) / (self.bytes + self.partitions as f64)
     }
 
+    /// The status as a line. `rate` is the copied bytes per second, if already known.
     fn text(&self, rate: Option<f64>) -> String {
         let mut text = format!(
             "{} %  {} of {}",
@@ -127,7 +132,8 @@ impl Status {
     }
 }
 
-/// A line that does not wrap. The bar takes the columns that the longest text would leave.
+/// Puts a bar before `text`, and cuts the line so that it does not wrap. The bar is `BAR_MIN` wide
+/// on a default terminal, and grows with the terminal up to `BAR_MAX`.
 fn with_bar(share: f64, text: &str, columns: usize) -> String {
     let width = columns
         .saturating_sub(DEFAULT_COLUMNS - BAR_MIN)
@@ -143,9 +149,10 @@ fn with_bar(share: f64, text: &str, columns: usize) -> String {
     line.chars().take(columns - 1).collect()
 }
 
+/// Overwrites the terminal's current line.
 fn redraw(line: &str) {
     let mut out = io::stdout().lock();
-    // The moves go on although the terminal is gone.
+    // Write errors are ignored, so that the moves continue if the terminal is gone.
     let _ = write!(out, "\r{line}{}", Clear(ClearType::UntilNewLine)).and_then(|()| out.flush());
 }
 

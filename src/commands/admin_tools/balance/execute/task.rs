@@ -1,7 +1,7 @@
 //! The change of one partition while it is carried out: its next step, and whether it advances.
 //!
-//! Each step follows from a look at the cluster, so a request with an unknown outcome needs no
-//! special care.
+//! Each step is derived from the partition's current state in the cluster, so a request with an
+//! unknown outcome needs no special care.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
@@ -30,6 +30,7 @@ pub(super) struct Seen {
     pub(super) sizes: BTreeMap<i32, f64>,
 }
 
+/// What the executor does next for a task, or how the task has ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Step {
     Reassign,
@@ -41,27 +42,34 @@ pub(super) enum Step {
     Overruled,
 }
 
+/// The planned change of one partition, and its progress.
 pub(super) struct Task {
     pub(super) key: Key,
     topic_id: Uuid,
     /// The replicas that the plan was made from.
     before: Vec<i32>,
+    /// The target replicas. The first is the preferred leader.
     pub(super) replicas: Vec<i32>,
+    /// The brokers that had the partition before the move began.
     pub(super) holders: Vec<i32>,
+    /// The brokers to which the partition must be copied.
     pub(super) receivers: Vec<i32>,
     /// The bytes of all copies, by the size in the plan.
     pub(super) bytes: f64,
     /// The part of these bytes that is copied.
     pub(super) copied: f64,
+    /// Whether a reassignment of the partition was already running when the plan was made.
     pub(super) was_running: bool,
     /// Whether the controller has accepted the reassignment.
     pub(super) is_started: bool,
+    /// Since when the assignment has matched neither `replicas` nor, before the start, `before`.
     unexpected_since: Option<Instant>,
     /// The measurement with the fewest missing bytes, and the latest one.
     best: Option<Measurement>,
     latest: Option<Measurement>,
 }
 
+/// The log sizes at one time. Receivers that are already in the ISR are not counted.
 #[derive(Clone, Copy)]
 struct Measurement {
     at: Instant,
@@ -98,10 +106,14 @@ impl Task {
         partition_name(&self.key.0, self.key.1)
     }
 
+    /// Whether the change copies data to another broker.
     pub(super) fn copies(&self) -> bool {
         !self.receivers.is_empty()
     }
 
+    /// Decides the next step from the partition's state, and updates `is_started` and
+    /// `unexpected_since`. `seen` is `None` for a deleted partition, and `live` has the unfenced
+    /// brokers.
     pub(super) fn next_step(
         &mut self,
         seen: Option<&Seen>,
@@ -126,6 +138,8 @@ impl Task {
             let can_end = self.replicas.iter().all(|id| live.contains(id));
             return if can_end { Step::Reassign } else { Step::Wait };
         }
+        // Either the broker's metadata is stale, or another client has intervened. Only an
+        // assignment that stays unexpected for `METADATA_LAG` counts as the latter.
         self.unexpected_since = Some(unexpected_since);
         if now.duration_since(unexpected_since) < METADATA_LAG {
             Step::Wait
@@ -134,7 +148,8 @@ impl Task {
         }
     }
 
-    /// Takes note of the sizes, and returns whether the copies are closer to their end than ever.
+    /// Records the log sizes, and returns whether the copy has progressed beyond every earlier
+    /// measurement.
     pub(super) fn measure(&mut self, seen: &Seen, at: Instant) -> bool {
         let Some(&leader_bytes) = seen.sizes.get(&seen.leader) else {
             return false;
@@ -162,12 +177,12 @@ impl Task {
         is_best
     }
 
-    /// The broker that is down and without which the change cannot end.
+    /// A target broker that is down, and so keeps the change from finishing.
     pub(super) fn missing_broker(&self, live: &BTreeSet<i32>) -> Option<i32> {
         self.replicas.iter().copied().find(|id| !live.contains(id))
     }
 
-    /// The time since the copies have come closer to their end, if they have been measured.
+    /// The time since the copy last made progress, or `None` if it was never measured.
     pub(super) fn stalled_for(&self, now: Instant) -> Option<Duration> {
         self.best.map(|best| now.duration_since(best.at))
     }

@@ -28,7 +28,7 @@ pub(super) struct Throttles {
     lists: BTreeMap<String, Lists>,
     /// The topics with `*` in both lists, whose moves are throttled without entries.
     wildcards: BTreeSet<String>,
-    /// The topics whose last change has an unknown outcome.
+    /// The topics whose lists must still be written, or whose last write has an unknown outcome.
     uncertain: BTreeSet<String>,
     /// The brokers to which this run has sent a rate, and whether they have confirmed it.
     rated: BTreeMap<i32, bool>,
@@ -92,6 +92,8 @@ impl Throttles {
         let mut notes = Vec::new();
         for id in brokers.intersection(&calls.live_brokers()) {
             if self.rated.get(id) != Some(&true) {
+                // Record the broker before sending, so that `release` also removes a rate whose
+                // response was lost.
                 self.rated.insert(*id, false);
                 notes.extend(write_rates(calls, *id, Some(rate), true).await?);
                 self.rated.insert(*id, true);
@@ -111,7 +113,7 @@ impl Throttles {
                 "The moves that are still running keep their throttles.".to_owned(),
             ]);
         }
-        // The request also renews the list of brokers.
+        // This call is made only to refresh the list of live brokers.
         calls.partitions(&[]).await?;
         let live = calls.live_brokers();
         for id in &live {
@@ -126,7 +128,7 @@ impl Throttles {
         Ok(self.rated.keys().map(note).collect())
     }
 
-    /// The present entries of some partitions.
+    /// A copy of this command's entries, restricted to the partitions that `is_kept` accepts.
     fn lists_where(&self, is_kept: impl Fn(&Key) -> bool) -> BTreeMap<String, Lists> {
         let mut kept = self.lists.clone();
         for (topic, lists) in &mut kept {
@@ -137,7 +139,8 @@ impl Throttles {
         kept
     }
 
-    /// Replaces the entries of this command. `wanted` has each topic of `self.lists`.
+    /// Replaces this command's entries in the topics' lists, and keeps those of other clients.
+    /// `wanted` must contain every topic of `self.lists`.
     async fn write_lists(
         &mut self,
         calls: &mut Calls,
@@ -168,8 +171,11 @@ impl Throttles {
     }
 }
 
-/// Sets or deletes the rates of a broker, except those of other clients, for which it returns notes.
-/// `includes_unset` covers a rate that was just set, and that the broker may not show yet.
+/// Sets the throttle rates of a broker, or deletes them if `rate` is `None`. A rate that another
+/// client has set is kept, and a note about it is returned.
+///
+/// With `includes_unset`, a rate is also written if the broker shows none. A deletion needs that
+/// for a rate that was just set, and that the broker may not show yet.
 async fn write_rates(
     calls: &mut Calls,
     id: i32,
@@ -222,11 +228,13 @@ fn merge(present: Option<&str>, own: &BTreeSet<Replica>) -> Option<String> {
     (!list.is_empty()).then(|| list.join(","))
 }
 
+/// Splits the value of a list of throttled replicas into its entries.
 fn entries(list: Option<&str>) -> impl Iterator<Item = &str> {
     let entries = list.unwrap_or_default().split(',').map(str::trim);
     entries.filter(|it| !it.is_empty())
 }
 
+/// Parses an entry `partition:broker`, if this command has written it.
 fn own_entry(entry: &str) -> Option<Replica> {
     let (partition, broker) = entry.split_once(':').filter(|(it, _)| is_marked(it))?;
     Some(Replica {
@@ -235,6 +243,7 @@ fn own_entry(entry: &str) -> Option<Replica> {
     })
 }
 
+/// Whether a number has the leading zero that marks it as written by this command.
 fn is_marked(number: &str) -> bool {
     number.len() > 1 && number.starts_with('0')
 }
