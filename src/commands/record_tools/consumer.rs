@@ -110,7 +110,8 @@ pub const TOOL: Tool = Tool::with_options(
     start,
 );
 
-/// A closure in `TOOL` would be compiled by the binary, which is not optimized.
+/// The entry point of `TOOL`. It is a function because a closure there would be compiled as part of
+/// the binary crate, which is not optimized.
 fn start(options: Options) -> Running {
     Box::pin(run(options))
 }
@@ -125,6 +126,7 @@ async fn run(options: Options) -> ExitCode {
         .unwrap_or_else(|exit_code| exit_code)
 }
 
+/// Runs the tool. Both variants carry its exit code; `Err` lets `?` return early after a message.
 async fn consume(options: &Options) -> Result<ExitCode, ExitCode> {
     check(options)?;
     let failed = |error| fail(&error);
@@ -164,7 +166,8 @@ async fn consume(options: &Options) -> Result<ExitCode, ExitCode> {
         return Ok(printer.run(tail).await);
     }
     let mut subscriber = Subscriber::new(cluster, Consumer::new(consumer_options));
-    // A group without a name has no other members, so only a reader without an end needs it.
+    // Without a group id there are no other members to share partitions with. A reader with an end
+    // then assigns them itself, and only one without an end joins a generated group.
     let needs_group = partition.is_none() && (group_id.is_some() || !has_end);
     let commit_interval = settings::commit_interval(&properties, group_id.is_some());
     let group_id =
@@ -221,7 +224,7 @@ fn client_properties(options: &Options) -> Result<(ClientProperties, Option<Stri
         return Err(ExitCode::FAILURE);
     }
     let default = if options.has("until-end") && options.has("offset") {
-        // Other records than those from this offset on would be a false result.
+        // An offset that is out of range must fail: a reset would print other records.
         "none"
     } else if from_beginning || options.has("until-end") {
         "earliest"

@@ -95,9 +95,11 @@ pub const TOOL: Tool = Tool::with_options(
 
 const COLUMNS: &str = "data.consumed.in.MB, MB.sec, data.consumed.in.nMsg, nMsg.sec, rebalance.time.ms, \
                        fetch.time.ms, fetch.MB.sec, fetch.nMsg.sec";
+/// The time allowed at the end to commit offsets and leave the group.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// A closure in `TOOL` would be compiled by the binary, which is not optimized.
+/// The entry point of `TOOL`. It is a function because a closure there would be compiled as part of
+/// the binary crate, which is not optimized.
 fn start(options: Options) -> Running {
     Box::pin(async move {
         if let Err(exit_code) = check(&options) {
@@ -143,7 +145,8 @@ struct Progress {
 }
 
 impl Progress {
-    /// The columns after the first two: the totals, and the rates since `before`.
+    /// Formats the `COLUMNS` of a report: the totals so far, and the rates and times since
+    /// `before`.
     fn columns(&self, before: &Self) -> String {
         let mib = |bytes: usize| bytes as f64 / f64::from(1 << 20);
         let time = self.time - before.time;
@@ -227,6 +230,7 @@ async fn run(options: &Options) -> Result<(), ReadError> {
         subscriber.consumer.advance(records.len());
         if is_detailed && progress.time - reported.time >= interval {
             let time = format_datetime(pattern, clock::wall_ms())?;
+            // The 0 is the column `threadId`.
             print_line(format_args!("{time}, 0, {}", progress.columns(&reported)));
             reported = progress;
         }
@@ -243,6 +247,7 @@ async fn run(options: &Options) -> Result<(), ReadError> {
     Ok(())
 }
 
+/// Creates the consumer as a member of the group, with the options of the command line.
 async fn subscribe(options: &Options, group_id: &str) -> Result<Subscriber, Exception> {
     let file = options
         .value("consumer.config")

@@ -1,4 +1,5 @@
-//! The options of Java's consumer for ours, and its exceptions. The defaults are those of Java.
+//! Translates the options of Java's consumer into those of our consumer, and our errors into Java's
+//! exceptions. The defaults are those of Java.
 
 use std::time::Duration;
 
@@ -19,7 +20,8 @@ use barnabas_tool_support::time::parse_duration_ms;
 
 const ASSIGNORS: &str = "partition.assignment.strategy";
 
-/// Checks the types of all properties, so it comes before the other functions.
+/// Creates the cluster handle without connecting. It validates the types of all properties, which
+/// the other functions here do not.
 pub(super) async fn cluster_of(
     properties: &ClientProperties,
     client: ClientKind,
@@ -72,6 +74,7 @@ fn offset_reset(value: &str) -> Result<OffsetReset, Exception> {
     }
 }
 
+/// Reads the options of the group membership, and rejects those that belong to the other protocol.
 pub(super) fn group_options(
     properties: &ClientProperties,
     group_id: String,
@@ -130,12 +133,12 @@ fn classic_protocol(properties: &ClientProperties) -> Result<GroupProtocol, Exce
             None => vec![Assignor::Range, Assignor::CooperativeSticky],
         },
         session_timeout_ms,
-        // A fetch needs a moment between two heartbeats.
+        // The minimum leaves time for a fetch between two heartbeats.
         heartbeat_interval: heartbeat_interval.max(Duration::from_millis(10)),
     })
 }
 
-/// Returns `None` if offsets are not committed.
+/// The interval of automatic commits, or `None` if offsets are not committed.
 pub(super) fn commit_interval(
     properties: &ClientProperties,
     commits_by_default: bool,
@@ -164,7 +167,7 @@ pub(super) fn subscription(
     })
 }
 
-/// The exception of Java's consumer, if a permission or the login is the cause of an error.
+/// Converts a consumer error into the exception of Java's consumer, where there is one.
 pub(super) fn exception_of(error: ConsumerError, group_id: &str) -> ReadError {
     let exception = match error {
         ConsumerError::Unauthorized(topic) => Exception::unauthorized_topic(&topic),

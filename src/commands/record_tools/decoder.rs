@@ -1,4 +1,5 @@
-//! Turns keys and values with the id of a schema into JSON. Their schemas come from a registry.
+//! Decodes keys and values that carry a schema id into JSON, with schemas from a registry. A `Side`
+//! is either the key or the value of a record.
 
 use std::io;
 
@@ -10,6 +11,7 @@ use barnabas_schemas::json::Json;
 use barnabas_schemas::schema::Purpose;
 use barnabas_tool_support::registry_client::RegistryClient;
 
+/// The capacity of the schema cache.
 const SCHEMAS_MAX: usize = 1000;
 
 pub(super) struct Decoder {
@@ -17,6 +19,8 @@ pub(super) struct Decoder {
     schemas: Schemas,
 }
 
+/// Splits a key or a value into its schema id and its encoded data. Returns `None` if it is null or
+/// has no schema id.
 pub(super) fn framed(record: &ReceivedRecord, side: Side) -> Option<(SchemaId, Vec<u8>)> {
     let data = if side == Side::Key {
         &record.key
@@ -82,12 +86,15 @@ impl Decoder {
     }
 }
 
-/// `option` is the one with which the tool takes a login.
+/// Fetches a schema from the registry's path `target`, or `None` if there is no such schema.
+/// `option` is the tool's option for credentials, which the error suggests after a status 401.
 pub(super) async fn get(client: &RegistryClient, target: String, option: &str) -> Found<Json> {
     let (status, text) = client.call("GET", target.clone(), String::new()).await?;
     let json = Json::parse(&text).unwrap_or_default();
     match (status, json.get("error_code").and_then(Json::as_number)) {
         (200, _) if json.text_at("schema").is_some() => Ok(Some(json)),
+        // The registry's own "not found" has an error code from 40400 on. A 404 without one points
+        // to a wrong URL.
         (404, Some(40400..)) => Ok(None),
         _ => {
             let message = format!("{:.300}", json.text_at("message").unwrap_or(&text));

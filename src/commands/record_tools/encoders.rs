@@ -1,4 +1,7 @@
 //! Encodes the keys and values of the console producer: JSON with a schema, or numbers and UUIDs.
+//!
+//! Errors are "plain" (`outcome::is_plain`) when the tool runs under its short name, as
+//! `barnabas NAME`. Under the name of Kafka's script, they are reported as that script does.
 
 use crate::decoder::get;
 use crate::properties::Properties;
@@ -28,10 +31,12 @@ pub(super) const VALUE_SERIALIZER: OptionSpec = OptionSpec::with_value(
     "Like --key-serializer, for values.",
 );
 
-/// Those of the key and of the value. Without one, the text is written as it is.
+/// The encoders of the key and of the value, indexed by `Side`. Without an encoder, the text is
+/// written unchanged.
 pub(super) struct Encoders([Option<Encoder>; 2]);
 
 impl Encoders {
+    /// Creates the encoders, and removes the properties that they use from the reader properties.
     pub(super) async fn new(
         options: &Options,
         reader: &mut Properties,
@@ -60,7 +65,8 @@ impl Encoders {
         Ok(Self(encoders))
     }
 
-    /// If a property about schemas were ignored, consumers would get records that they cannot read.
+    /// Rejects leftover reader properties that may have been meant to select a schema. Ignoring one
+    /// would give consumers records that they cannot read.
     pub(super) fn check_unused(options: &Options, unused: &Properties) -> Result<(), String> {
         for name in unused.0.keys() {
             if options.has(SCHEMA_REGISTRY.name) {
@@ -81,6 +87,8 @@ impl Encoders {
         Ok(())
     }
 
+    /// Replaces the text of the key and of the value by its encoding. `line` is the number of the
+    /// input line, for errors.
     pub(super) fn encode(&self, record: &mut NewRecord, line: u64) -> Result<(), String> {
         for (side, data) in Side::BOTH
             .into_iter()
@@ -90,6 +98,7 @@ impl Encoders {
                 *data = encoder
                     .encode(data)
                     .map_err(|why| format!("the {} on line {line} {why}", side.name()))?;
+                // A schema id header from the input would not describe the newly encoded data.
                 record.headers.retain(|it| it.0 != side.header());
             }
         }
@@ -97,6 +106,8 @@ impl Encoders {
     }
 }
 
+/// Loads the encoder for the key or the value from the schema that the reader properties select, by
+/// default the latest one of the topic's subject.
 async fn of_schema(
     registry: &RegistryClient,
     reader: &mut Properties,
@@ -106,7 +117,7 @@ async fn of_schema(
     let name = side.name();
     let [id, subject, message] =
         ["schema.id", "subject", "message"].map(|it| reader.take(&format!("{name}.{it}")));
-    // Most topics with a schema have plain keys.
+    // Most topics with a schema have plain keys, so a key needs one only if a property names it.
     let is_optional = side == Side::Key && [&id, &subject, &message].iter().all(|it| it.is_none());
     let choice = match (id, subject) {
         (Some(_), Some(_)) => {

@@ -1,4 +1,7 @@
 //! The lines of standard input. As in Java, a line ends with LF, with CR, or with both.
+//!
+//! Errors are "plain" (`outcome::is_plain`) when the tool runs under its short name, as
+//! `barnabas NAME`. Under the name of Kafka's script, they are reported as that script does.
 
 use std::io::{self, BufRead, ErrorKind, IsTerminal};
 
@@ -13,7 +16,7 @@ use barnabas_tool_support::output::print_text;
 
 const LOGGER: &str = "barnabas::tools::console_producer";
 
-/// Those of UTF-8 and UTF-16.
+/// The byte order marks of UTF-8 and UTF-16.
 const BYTE_ORDER_MARKS: [&[u8]; 3] = [b"\xef\xbb\xbf", b"\xff\xfe", b"\xfe\xff"];
 
 /// The number of lines that may wait while batches are being written.
@@ -91,7 +94,10 @@ fn warn_of_byte_order_mark(line: &[u8]) {
     }
 }
 
-/// A line is returned at its CR, since an LF may never follow.
+/// Reads a line without its ending, or `None` at the end of the input.
+///
+/// A line is returned as soon as its CR is read, because an LF may never follow. `is_after_cr`
+/// records this, so that the next call skips that LF.
 fn next_line(input: &mut impl BufRead, is_after_cr: &mut bool) -> io::Result<Option<Vec<u8>>> {
     let mut line = Vec::new();
     loop {

@@ -43,7 +43,7 @@ impl Latencies {
         )
     }
 
-    /// The line at the end. `kind` follows the number of records.
+    /// The summary at the end of a test. `kind`, such as " steady state", follows the record count.
     pub(super) fn total(&self, now: Instant, kind: &str) -> String {
         let records = self.records;
         let [rate, mib, mean, max] = self.figures(now);
@@ -54,6 +54,7 @@ impl Latencies {
         )
     }
 
+    /// Records per second, MiB per second, and the mean and the maximum latency in milliseconds.
     fn figures(&self, now: Instant) -> [f64; 4] {
         let seconds = (now - self.since).as_secs_f64().max(1e-6);
         let max = self.counts.keys().next_back().copied().unwrap_or(0);
@@ -65,6 +66,7 @@ impl Latencies {
         ]
     }
 
+    /// The latency in milliseconds at a percentile that is given in thousandths.
     fn percentile(&self, per_mille: u64) -> u128 {
         let mut seen = 0;
         let found = self.counts.iter().find(|(_, count)| {

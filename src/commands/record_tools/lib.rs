@@ -2,7 +2,7 @@
 //!
 //! - `producer`, `consumer`, `share_consumer`, `producer_perf`, `consumer_perf`: one tool each.
 //! - `dump_log`: the tool that prints the files of a log.
-//! - `producer_settings`, `consumer_settings`: the options of Java's clients for ours.
+//! - `producer_settings`, `consumer_settings`: translate the options of Java's clients.
 //! - `input`: the lines of standard input.
 //! - `lost_records`: reports the records that a producer has given up.
 //! - `line_format`: how a line becomes a record.

@@ -10,10 +10,15 @@ pub(super) struct LineFormat {
     parses_key: bool,
     key_separator: String,
     parses_headers: bool,
+    /// Ends the headers of a line.
     headers_delimiter: String,
+    /// Separates one header from the next.
     headers_separator: String,
+    /// Separates the name of a header from its value.
     headers_key_separator: String,
+    /// Whether a line with a missing separator is accepted.
     ignores_errors: bool,
+    /// The text that stands for null.
     null_marker: Option<String>,
 }
 
@@ -55,6 +60,7 @@ impl LineFormat {
         Ok(format)
     }
 
+    /// Splits a line into a record. `number` is the line's number, for errors.
     pub(super) fn parse(&self, line: &[u8], number: u64) -> Result<NewRecord, Exception> {
         // Java decodes the line as UTF-8 and encodes the parts again.
         let line = String::from_utf8_lossy(line);

@@ -1,11 +1,13 @@
-//! Reports the records that a producer has given up, under the short name of its tool.
+//! Reports the records that a producer has failed to write, when the tool runs under its short name
+//! (`barnabas console-producer`) rather than as Kafka's script.
 
 use crate::producer_settings::exception_of;
 use barnabas_client::producer::FailedBatch;
 use barnabas_protocol::error::ErrorCode;
 use barnabas_tool_support::outcome;
 
-/// Reports each cause when it first occurs. Dropping it reports the number of several records.
+/// Reports each error code when it first occurs. When dropped, it reports the total if more than
+/// one record has failed.
 #[derive(Default)]
 pub(super) struct LostRecords {
     causes: Vec<ErrorCode>,

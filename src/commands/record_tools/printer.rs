@@ -3,6 +3,9 @@
 //!
 //! Another thread writes to standard output, so that a slow reader stops no heartbeat. A record counts
 //! as consumed only once it is written.
+//!
+//! Errors are "plain" (`outcome::is_plain`) when the tool runs under its short name, as
+//! `barnabas NAME`. Under the name of Kafka's script, they are reported as that script does.
 
 use std::convert::Infallible;
 use std::io::{ErrorKind, Write};
@@ -78,10 +81,10 @@ pub(super) const SYSTEST_EVENTS: OptionSpec = OptionSpec::flag(
 /// The time to commit or acknowledge, and to leave the group at the end.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// After a signal, the reader has this time to take the records that are being written.
+/// After a signal, the time for which a write to standard output may still finish.
 const LAST_WRITE_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// No further record is added to a write of this size.
+/// Records are collected into one write until it has reached this size.
 const WRITE_BYTES: usize = 32 << 10;
 
 /// An error that ends the tool, as it is logged.
@@ -98,13 +101,14 @@ pub(super) trait RecordSource {
     /// The records of the last poll; none if the source is at its end.
     fn records(&self) -> &[ReceivedRecord];
 
-    /// Called when the first of these records have reached standard output.
+    /// Marks the first `count` records as consumed, once they have been written to standard output.
     fn advance(&mut self, count: usize);
 
     /// Called when the first record cannot be formatted. Returns whether the tool goes on.
     fn skip(&mut self, why: &std::io::Error) -> bool;
 
-    /// Called when no record has come in time. Fails unless that is because there is none.
+    /// Called when no record has arrived in time. Fails if the cause is something other than a lack
+    /// of records.
     async fn confirm_idle(&mut self) -> Result<(), ReadError> {
         self.connect().await
     }
@@ -124,10 +128,13 @@ pub(super) trait RecordSource {
 pub(super) struct Printer {
     format: RecordFormat,
     records_max: Option<u64>,
+    /// The time without a record after which the tool ends.
     idle_limit: Option<Duration>,
     /// The exit code after an error or a signal, which is success in Kafka's tools.
     after_error: ExitCode,
+    /// Whether `--enable-systest-events` was given.
     prints_events: bool,
+    /// The number of records processed so far, including skipped ones and those filtered out.
     count: u64,
 }
 
@@ -151,7 +158,8 @@ impl Printer {
         })
     }
 
-    /// For a source with an end: the tool fails if it does not get there, or waits for `idle_limit`.
+    /// Declares that the source has an end, so that stopping before it is a failure. `idle_limit`
+    /// applies unless `--timeout-ms` was given.
     pub(super) fn expect_end(&mut self, idle_limit: Duration) {
         self.idle_limit.get_or_insert(idle_limit);
         self.after_error = ExitCode::FAILURE;
@@ -177,6 +185,8 @@ impl Printer {
         exit_code
     }
 
+    /// Polls and prints until a limit, a signal, an error or the end of the source. Returns the
+    /// exit code.
     async fn print_records(&mut self, source: &mut impl RecordSource) -> ExitCode {
         let Ok(mut signals) = Signals::install() else {
             return ExitCode::FAILURE;
@@ -210,6 +220,8 @@ impl Printer {
                     return ExitCode::FAILURE;
                 }
                 Ok(Err(error)) => error,
+                // The idle limit has passed. Under the tool's short name, find out why. Kafka's
+                // script only logs a `TimeoutException`.
                 Err(_) if outcome::is_plain() && !is_connected => return self.end_idle(false),
                 Err(_) if outcome::is_plain() => {
                     match clock::timeout(CLOSE_TIMEOUT, source.confirm_idle()).await {
@@ -226,7 +238,8 @@ impl Printer {
         }
     }
 
-    /// Ends the tool after `idle_limit`, which is the regular end of a source without one of its own.
+    /// Reports that `idle_limit` has passed, and returns the exit code. This is a failure only if
+    /// the cluster has not responded, or if the source has an end that was not reached.
     fn end_idle(&self, is_connected: bool) -> ExitCode {
         let ms = self.idle_limit.unwrap_or_default().as_millis();
         if !is_connected {
@@ -249,6 +262,7 @@ impl Printer {
         wanted: Option<u64>,
         signals: &mut Signals,
     ) -> Result<(), ExitCode> {
+        // Load missing schemas first, and keep the group membership alive meanwhile.
         let records = source
             .records()
             .first()
@@ -295,7 +309,9 @@ impl Printer {
         result
     }
 
-    /// Returns the text of the first records and their number. Only the very first one can fail.
+    /// Formats as many leading records as go into one write, and returns their text and number. An
+    /// error is returned only for the first record. A later record that fails ends the text, and so
+    /// is the first of the next call.
     fn format_records(
         &self,
         records: &[ReceivedRecord],
@@ -330,6 +346,8 @@ pub(super) fn fail(error: &dyn std::fmt::Display) -> ExitCode {
     ExitCode::FAILURE
 }
 
+/// Builds the record format and its filter from the options. `property_option` names the option
+/// with the formatter's properties.
 fn record_format(options: &Options, property_option: &str) -> Result<RecordFormat, ExitCode> {
     let classes = [KEY_DESERIALIZER.name, VALUE_DESERIALIZER.name].into_iter();
     let classes = classes.filter_map(|name| {

@@ -1,5 +1,8 @@
 //! `barnabas console-producer`: writes each line of standard input as a record, as
 //! `kafka-console-producer.sh`.
+//!
+//! Errors are "plain" (`outcome::is_plain`) when the tool runs under its short name, as
+//! `barnabas NAME`. Under the name of Kafka's script, they are reported as that script does.
 
 use std::pin::pin;
 use std::process::ExitCode;
@@ -146,7 +149,8 @@ pub const TOOL: Tool = Tool::with_options(
     start,
 );
 
-/// A closure in `TOOL` would be compiled by the binary, which is not optimized.
+/// The entry point of `TOOL`. It is a function because a closure there would be compiled as part of
+/// the binary crate, which is not optimized.
 fn start(options: Options) -> Running {
     Box::pin(run(options))
 }
@@ -162,7 +166,8 @@ const CONFIG_FILE: [&str; 2] = [COMMAND_CONFIG.name, "producer.config"];
 const PRODUCER_PROPERTY: [&str; 2] = ["command-property", "producer-property"];
 const READER_PROPERTY: [&str; 2] = ["reader-property", "property"];
 
-/// The options that are numbers, each with the option of the producer that it sets. Later ones win.
+/// The numeric options of the tool, each with the producer property that it sets. If two set the
+/// same property, the later row wins.
 const NUMBERS: [(&str, &str); 10] = [
     ("request-timeout-ms", "request.timeout.ms"),
     ("max-block-ms", "max.block.ms"),
@@ -275,7 +280,7 @@ async fn produce(options: &Options) -> Result<ExitCode, Exception> {
     let lines = input::read_lines(is_stopped)?;
     let mut writing = pin!(async {
         let written = writer.write_lines(lines, &format).await;
-        // The lines before an invalid one, or before a signal, are written.
+        // Flush even after an invalid line or a signal, so that the earlier lines are written.
         written.and(writer.flush().await)
     });
     let exit_code = tokio::select! {
@@ -295,6 +300,7 @@ async fn produce(options: &Options) -> Result<ExitCode, Exception> {
     Ok(ExitCode::from(exit_code))
 }
 
+/// Turns input lines into records, and sends them in batches.
 struct Writer<'a> {
     encoders: Encoders,
     producer: Producer,
@@ -302,7 +308,7 @@ struct Writer<'a> {
     waits_for_each_record: bool,
     lost: LostRecords,
     linger: Duration,
-    /// The time until which the pending records wait for further lines.
+    /// When the pending records must be flushed if no further line is ready; `None` without any.
     flush_time: Option<Instant>,
 }
 
@@ -312,7 +318,8 @@ impl Writer<'_> {
         mut lines: Lines,
         format: &LineFormat,
     ) -> Result<(), Exception> {
-        // A user who has yet to type learns of a wrong address or login at once.
+        // Connect while waiting for the first line, so that an error such as a wrong login is
+        // reported before the user types. An unreachable cluster is not an error yet.
         let mut next = tokio::select! {
             biased;
             line = lines.recv() => line,
@@ -378,7 +385,7 @@ impl Writer<'_> {
                     error!("Error when sending message to topic {topic} with error: {error}");
                 }
             } else if batch.error == ErrorCode::RequestTimedOut {
-                // Each further record would wait as long.
+                // A timeout ends the tool, because each further record would wait just as long.
                 result = Err(error);
             } else {
                 self.lost.add(topic, batch);
@@ -388,5 +395,5 @@ impl Writer<'_> {
     }
 }
 
-/// A longer time could not be added to the clock.
+/// The cap on `linger.ms`, which keeps its sum with the current time from overflowing.
 const LINGER_MAX: Duration = Duration::from_secs(u32::MAX as u64);

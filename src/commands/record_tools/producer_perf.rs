@@ -1,5 +1,8 @@
 //! `barnabas producer-perf-test`: measures how fast records are acknowledged, as
 //! `kafka-producer-perf-test.sh`.
+//!
+//! Errors are "plain" (`outcome::is_plain`) when the tool runs under its short name, as
+//! `barnabas NAME`. Under the name of Kafka's script, they are reported as that script does.
 
 use std::process::ExitCode;
 use std::time::{Duration, Instant};
@@ -127,7 +130,8 @@ pub const TOOL: Tool = Tool::with_subcommands(
     start,
 );
 
-/// A closure in `TOOL` would be compiled by the binary, which is not optimized.
+/// The entry point of `TOOL`. It is a function because a closure there would be compiled as part of
+/// the binary crate, which is not optimized.
 fn start(call: Call) -> Running {
     Box::pin(async move {
         run(&call).await.unwrap_or_else(|error| {
@@ -201,6 +205,8 @@ async fn run(call: &Call) -> Result<ExitCode, Exception> {
     let mut transaction_start = began;
     for number in 0..count {
         if rate > 0.0 {
+            // Each record is due at `number / rate` seconds. The cap keeps a tiny rate from
+            // overflowing the `Duration`.
             test.wait_until(
                 began + Duration::from_secs_f64((number as f64 / rate).min(1e9)),
                 linger,
@@ -270,21 +276,26 @@ fn client_properties(call: &Call) -> Result<ClientProperties, Exception> {
     Ok(properties)
 }
 
+/// A running test: the producer and its statistics.
 struct Test<'a> {
     producer: Producer,
     topic: &'a str,
     /// The time and the size of each record that waits for a flush.
     pending: Vec<(Instant, usize)>,
+    /// The time between two progress lines.
     interval: Duration,
+    /// The statistics since the last progress line.
     window: Latencies,
     all: Latencies,
+    /// The statistics after the warm-up, once it has ended.
     steady: Option<Latencies>,
     has_failed: bool,
     lost: LostRecords,
 }
 
 impl Test<'_> {
-    /// Waits for the time of the next record. No record waits longer than `linger` for its flush.
+    /// Sleeps until the next record is `due`. Flushes first if a pending record would otherwise
+    /// wait for `linger` or longer.
     async fn wait_until(&mut self, due: Instant, linger: Duration) -> Result<(), Exception> {
         let now = clock::now();
         if self
@@ -300,11 +311,12 @@ impl Test<'_> {
         Ok(())
     }
 
-    /// Returns the time from which the latency of the record counts.
+    /// Appends a record, and flushes if the producer is full. Returns the time from which the
+    /// record's latency counts.
     async fn send(&mut self, record: &NewRecord) -> Result<Instant, Exception> {
         let now = clock::now();
         if let Some(failed) = self.producer.append(record).await? {
-            // The further records would fail alike, each perhaps after a minute.
+            // End the test: each further record would fail too, perhaps only after a minute.
             return Err(exception_of(self.topic, &failed));
         }
         self.pending
@@ -315,6 +327,8 @@ impl Test<'_> {
         Ok(now)
     }
 
+    /// Sends the pending records, records their latencies, and prints a progress line if one is
+    /// due.
     async fn flush(&mut self) -> Result<(), Exception> {
         let failed = self.producer.flush().await?;
         let now = clock::now();
@@ -334,6 +348,7 @@ impl Test<'_> {
             }
             self.has_failed = true;
         }
+        // Leave as many records out of the statistics as have failed.
         for (sent, bytes) in self.pending.drain(..).skip(lost) {
             for latencies in [&mut self.window, &mut self.all]
                 .into_iter()
@@ -358,7 +373,9 @@ impl Test<'_> {
 struct Records {
     payload: Payload,
     keys: Option<Keys>,
+    /// The state of the random number generator.
     random: u64,
+    /// The current record, which is reused to avoid allocating each value.
     record: NewRecord,
 }
 
@@ -370,8 +387,11 @@ struct Keys {
 }
 
 enum Payload {
+    /// This many random upper-case letters.
     Letters(usize),
+    /// A random one of the parts of `--payload-file`.
     OneOf(Vec<Vec<u8>>),
+    /// The number of the record, as text.
     Number,
 }
 
@@ -417,7 +437,8 @@ impl Records {
         value.clear();
         match &self.payload {
             Payload::Letters(size) => {
-                // This crate is optimized for size, so a closure would be called for each letter.
+                // Plain loops, eight random bytes at a time. This crate is optimized for size, so a
+                // closure would not be inlined, and would cost a call for each letter.
                 value.resize(size.next_multiple_of(8), 0);
                 for word in value.as_chunks_mut().0 {
                     *word = next_random(&mut self.random).to_le_bytes();
@@ -445,7 +466,8 @@ impl Records {
     }
 }
 
-/// SplitMix64. A test must repeat its payloads, which the random numbers of `os` would not.
+/// The SplitMix64 generator. The same seed must give the same payloads, which the random numbers of
+/// `os` would not.
 fn next_random(state: &mut u64) -> u64 {
     *state = state.wrapping_add(0x9e37_79b9_7f4a_7c15);
     let mixed = (*state ^ (*state >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);

@@ -1,4 +1,5 @@
-//! The options of Java's producer for ours, and its exceptions.
+//! Translates the options of Java's producer into those of our producer, and our errors into Java's
+//! exceptions.
 
 use barnabas_client::producer::{
     FailedBatch, Partitioner, Producer, ProducerOptions, TransactionOptions,
@@ -10,7 +11,8 @@ use barnabas_tool_support::client_options::{ClientKind, invalid_value, unsupport
 use barnabas_tool_support::exception::Exception;
 use barnabas_tool_support::session::ClientProperties;
 
-/// A broker recognizes this many repeated batches of a producer.
+/// The most batches in flight with idempotence: a broker detects duplicates only among the last
+/// five batches of a producer.
 const IDEMPOTENT_IN_FLIGHT_MAX: u64 = 5;
 
 pub(super) async fn new_producer(
@@ -25,7 +27,8 @@ pub(super) async fn new_producer(
     Ok(Producer::new(cluster, topic, options))
 }
 
-/// The types of the properties are checked. The defaults are those of Java's producer.
+/// Converts properties whose types are already validated. The defaults are those of Java's
+/// producer.
 fn producer_options(properties: &ClientProperties) -> Result<ProducerOptions, Exception> {
     let size =
         |name, default| usize::try_from(properties.number(name, default)).unwrap_or(usize::MAX);
@@ -65,7 +68,8 @@ fn producer_options(properties: &ClientProperties) -> Result<ProducerOptions, Ex
     })
 }
 
-/// Options that contradict idempotence turn it off, unless it was asked for.
+/// Whether the producer is idempotent. Conflicting `acks` or `retries` turn idempotence off, or are
+/// an error if it was enabled explicitly.
 fn is_idempotent(
     properties: &ClientProperties,
     acks: i16,
@@ -108,6 +112,7 @@ fn compression(properties: &ClientProperties) -> Result<Compression, Exception> 
         let why = format!("Value must be no more than {level_max}");
         return Err(invalid_value(&option, &level.to_string(), &why));
     }
+    // The gzip level -1 stands for the default.
     let level = level.filter(|it| (codec, *it) != (Codec::Gzip, -1));
     Ok(Compression { codec, level })
 }

@@ -1,4 +1,5 @@
-//! The properties of a formatter or a reader. Kafka ignores wrong ones; here a warning names them.
+//! The properties of a consumer's formatter or a producer's line reader. Kafka ignores unknown
+//! ones, whereas these tools warn about them.
 
 use std::collections::BTreeMap;
 
@@ -9,7 +10,7 @@ use barnabas_tool_support::session::ClientProperties;
 
 const LOGGER: &str = "barnabas::tools::console_properties";
 
-/// The properties that were not taken yet.
+/// The properties that have not been used yet. Reading a property removes it.
 #[derive(Default)]
 pub(super) struct Properties(pub(super) BTreeMap<String, String>);
 
@@ -45,6 +46,7 @@ impl Properties {
         })
     }
 
+    /// Warns about the properties that nothing has read. `owner` is "formatter" or "reader".
     pub(super) fn warn_of_rest(self, owner: &str) {
         if !self.0.is_empty() {
             let names = Vec::from_iter(self.0.into_keys()).join(", ");

@@ -39,7 +39,7 @@ const COLUMNS: [(&str, Column); 8] = [
     ("print.value", Column::Value),
 ];
 
-/// Without one, bytes are printed as they are.
+/// The type as which bytes are decoded. With `None`, they are printed unchanged.
 type Deserializer = Option<Scalar>;
 
 pub(super) struct RecordFormat {
@@ -53,9 +53,10 @@ pub(super) struct RecordFormat {
     key: Deserializer,
     value: Deserializer,
     headers: Deserializer,
-    /// With the printed sides that have no deserializer.
+    /// The schema decoder, and the sides (key, value) to which it applies: those that are printed
+    /// and have no deserializer.
     decoder: Option<(Decoder, Vec<Side>)>,
-    /// Applies to the columns that are printed.
+    /// The filter of `--search` and `--field`. It sees only the columns that are printed.
     pub(super) filter: Option<Filter>,
 }
 
@@ -122,13 +123,14 @@ impl RecordFormat {
         Ok(format)
     }
 
-    /// Whether a record can be written without [`Self::prepare`].
+    /// Whether the record's schemas are loaded, so that it can be written without `prepare`.
     pub(super) fn is_ready_for(&self, record: &ReceivedRecord) -> bool {
         self.decoder
             .as_ref()
             .is_none_or(|(decoder, sides)| decoder.is_loaded(record, sides))
     }
 
+    /// Loads the record's schemas from the registry.
     pub(super) async fn prepare(&mut self, record: &ReceivedRecord) -> Result<(), String> {
         match &mut self.decoder {
             Some((decoder, sides)) => decoder.load(record, sides).await,
@@ -136,6 +138,8 @@ impl RecordFormat {
         }
     }
 
+    /// Writes the key or the value: as JSON if it has a schema, and otherwise with its
+    /// deserializer.
     fn write_side(
         &self,
         side: Side,
@@ -150,7 +154,7 @@ impl RecordFormat {
         }
     }
 
-    /// Kafka's formatters of internal topics end no line.
+    /// Imitates Kafka's formatters of internal topics, which print no line separator.
     pub(super) fn exactly_as_kafka(mut self) -> Self {
         if self.internal.is_some() {
             self.line_separator.clear();
@@ -186,6 +190,7 @@ impl RecordFormat {
         }
     }
 
+    /// Whether the text that would be printed for a record passes the filter.
     fn is_wanted(&self, record: &ReceivedRecord) -> io::Result<bool> {
         let Some(filter) = &self.filter else {
             return Ok(true);
@@ -206,6 +211,7 @@ impl RecordFormat {
         }
         if let Some(formatter) = self.internal {
             let json = formatter.json(record.key.as_deref(), record.value.as_deref());
+            // The JSON of an internal record takes the place of the value.
             texts[1] = json.map_err(io::Error::other)?.unwrap_or_default().into();
         }
         let [key, value, headers] = texts.each_ref().map(Vec::as_slice);

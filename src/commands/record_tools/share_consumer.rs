@@ -167,7 +167,7 @@ impl Reader {
         Ok((printer, reader))
     }
 
-    /// Replaces an error by the exception of Java's consumer, or by its remedy.
+    /// Converts an error into the exception of Java's consumer, or into a message with its remedy.
     fn explain(&self, error: ConsumerError) -> ReadError {
         let group = self.consumer.group_id();
         if matches!(error, ConsumerError::Group(ErrorCode::GroupIdNotFound)) {
@@ -225,7 +225,8 @@ impl RecordSource for Reader {
     }
 }
 
-/// Returns the name under which the command line has an option that Kafka 4.2 has renamed.
+/// Returns the name to look up for an option that Kafka 4.2 has renamed, and prints a deprecation
+/// notice if the old name was used.
 fn spelling(
     options: &Options,
     old: &'static str,
@@ -240,7 +241,7 @@ fn spelling(
     Ok(name)
 }
 
-/// The options of the consumer, and the group id, in which all its sources must agree.
+/// The options of the consumer, and the group id. All places that give a group id must agree.
 fn properties_and_group(options: &Options) -> Result<(ClientProperties, String), ExitCode> {
     let pairs = spelling(options, "consumer-property", "command-property")?;
     let file = spelling(options, "consumer-config", COMMAND_CONFIG.name)?;

@@ -12,7 +12,7 @@ impl Signals {
         ]))
     }
 
-    /// Returns the exit code with which a shell reports the signal.
+    /// Waits for a signal, and returns the exit code that shells use for it: 128 plus its number.
     pub(super) async fn received(&mut self) -> u8 {
         let [terminate, interrupt] = &mut self.0;
         tokio::select! {

@@ -29,9 +29,10 @@ pub(super) async fn wait_for_cluster(cluster: &mut Cluster) -> Result<(), ReadEr
     }
 }
 
-/// The partitions of a reader with an end, which must exist.
+/// The partitions that `--until-end` or `--tail` reads. They must already exist.
 pub(super) struct Partitions {
     pub(super) subscription: Subscription,
+    /// The value of `--partition`, which restricts the subscription to that partition.
     pub(super) only: Option<i32>,
 }
 
@@ -52,11 +53,11 @@ impl Partitions {
 /// Reads records as they come.
 pub(super) struct Stream {
     pub(super) subscriber: Subscriber,
-    /// With `--until-end`. Without a group, they are assigned at the start.
+    /// The partitions to read with `--until-end`. Without a group, `connect` assigns them.
     pub(super) existing: Option<Partitions>,
     pub(super) first_offset: Option<NextOffset>,
     pub(super) group_id: Option<String>,
-    /// The most records between two polls, in which the member takes part in a rebalance.
+    /// The most records to print between two polls. The member can join a rebalance only in a poll.
     pub(super) records_max: usize,
     pub(super) skips_invalid_records: bool,
 }
@@ -128,6 +129,7 @@ impl RecordSource for Stream {
     }
 }
 
+/// Logs the record's error if such records are skipped, and returns `skips`.
 fn log_skip(skips: bool, why: &std::io::Error) -> bool {
     if skips {
         error!("Error processing message, skipping this message: {why}");

@@ -19,6 +19,7 @@ pub(super) struct LogFile {
     file: WindowedFile,
     /// The position after the last byte that is read.
     end: u64,
+    /// The limit on the memory for one batch, both as stored and after decompression.
     batch_bytes_max: u64,
 }
 
@@ -60,8 +61,8 @@ impl StoredBatch {
 }
 
 impl LogFile {
-    /// Opens a file up to its current size. At most `batch_bytes_max` of it are ever in memory,
-    /// and as much of decompressed records.
+    /// Opens a file, and reads it only up to its current size. `batch_bytes_max` limits the memory
+    /// for a stored batch, and separately for its decompressed records.
     pub(super) fn open(path: &Path, batch_bytes_max: u64) -> Result<Self, Failure> {
         let file = WindowedFile::open(path)?;
         Ok(Self {
@@ -80,7 +81,8 @@ impl LogFile {
         self.end = self.end.min(end);
     }
 
-    /// The batch at a position, also if a running node has appended it since the file was opened.
+    /// Like `batch_at`, but also finds a batch that a running node has appended since the file was
+    /// opened.
     pub(super) fn newest_batch_at(
         &mut self,
         position: u64,
@@ -158,6 +160,7 @@ impl LogFile {
         })
     }
 
+    /// Reads all bytes of a batch, unless it exceeds `batch_bytes_max`.
     fn whole_batch(&mut self, position: u64, size: usize) -> Result<&[u8], Failure> {
         if size as u64 > self.batch_bytes_max {
             return Err(self.too_large(position));
@@ -174,6 +177,7 @@ impl LogFile {
     }
 }
 
+/// Parses the header of a batch in message format 2.
 fn current_batch(bytes: &[u8], position: u64) -> Result<StoredBatch, BadBatch> {
     let header = BatchHeader::parse_without_offset_check(bytes)?;
     Ok(StoredBatch {
@@ -189,6 +193,7 @@ fn current_batch(bytes: &[u8], position: u64) -> Result<StoredBatch, BadBatch> {
     })
 }
 
+/// Parses a whole batch in message format 0 or 1.
 fn legacy_batch(bytes: &[u8], position: u64, frame: CommonHeader) -> Result<StoredBatch, BadBatch> {
     let batch = LegacyBatch::parse(bytes)?;
     Ok(StoredBatch {
@@ -204,9 +209,10 @@ fn legacy_batch(bytes: &[u8], position: u64, frame: CommonHeader) -> Result<Stor
     })
 }
 
-/// The outer error is damage of the batch, the inner one that of `visit`.
+/// The outer error means that the batch is damaged. The inner one is the error of `visit`.
 type Visited = Result<Result<(), Failure>, BadRecord>;
 
+/// Calls `visit` for each record of a batch in format 2. `limit` caps the decompressed bytes.
 fn visit_current(
     bytes: &[u8],
     limit: u64,
@@ -234,6 +240,7 @@ fn visit_current(
     Ok(Ok(()))
 }
 
+/// Like `visit_current`, for formats 0 and 1.
 fn visit_legacy(
     bytes: &[u8],
     limit: u64,

@@ -104,6 +104,7 @@ impl Plain {
     }
 }
 
+/// Formats a record of `__cluster_metadata` as JSON, with its type's name in upper snake case.
 fn metadata_record(value: &[u8]) -> Result<String, Malformed> {
     let (record, version) = Record::decode_with_version(value)?;
     let Content::Struct { name, .. } = record.body().content(version) else {
@@ -122,6 +123,8 @@ fn metadata_record(value: &[u8]) -> Result<String, Malformed> {
     ))
 }
 
+/// Formats a record of a coordinator's internal topic, whose key begins with the record type.
+/// `decode` converts the key and the value to JSON, or returns `None` for an unknown type.
 fn coordinator_record<'a>(
     record: &StoredRecord<'a>,
     decode: fn(&[u8], Option<&[u8]>) -> KeyAndValue,

@@ -1,4 +1,4 @@
-//! Reads a file of any size through a window, and the offset in its name.
+//! Reads a file of any size through a buffer (the window), and parses the names of segment files.
 
 use std::io;
 use std::ops::Range;
@@ -14,6 +14,7 @@ const WINDOW_BYTES: usize = 64 << 10;
 pub(super) struct WindowedFile {
     path: PathBuf,
     file: File,
+    /// The bytes that were read last, which start at `window_position` in the file.
     window: Vec<u8>,
     window_position: u64,
 }
@@ -55,7 +56,8 @@ impl WindowedFile {
         Ok(&self.window[..count.min(read)])
     }
 
-    /// The `count` bytes at a position, which the size of the file has promised.
+    /// The `count` bytes at a position that the caller has checked against the file's size. Fails
+    /// if the file has been truncated since.
     pub(super) fn exactly(&mut self, position: u64, count: usize) -> Result<&[u8], Failure> {
         if self.up_to(position, count)?.len() < count {
             let why = io::Error::other("the file was shortened while it was read");
@@ -72,6 +74,7 @@ impl WindowedFile {
         Ok(self.up_to(position, N)?.first_chunk().copied())
     }
 
+    /// The checksum of a range of the file, which is read one window at a time.
     pub(super) fn crc32c(&mut self, range: Range<u64>) -> Result<u32, Failure> {
         let mut crc = 0;
         for position in range.clone().step_by(WINDOW_BYTES) {
@@ -95,7 +98,7 @@ fn stem(path: &Path) -> &str {
 /// The offset at which the segment of a file begins.
 pub(super) fn base_offset(path: &Path) -> Result<i64, Failure> {
     let digits = match stem(path).split_once('-') {
-        // An object of tiered storage also has the id of its copy in its name.
+        // An object in tiered storage is named with 20 digits of offset and a 22-character id.
         Some((offset, id)) if (offset.len(), id.len()) == (20, 22) => offset,
         Some(_) | None => stem(path),
     };

@@ -19,7 +19,8 @@ pub(super) enum Kind {
     TimestampMismatch,
     /// The timestamp of an index entry, and that of the entry before.
     TimestampOutOfOrder,
-    /// The offset of an entry of the time index, and the next last offset of a batch, or -1.
+    /// The offset of a time index entry that is not the last offset of any batch, and the last
+    /// offset of the first batch that ends after it, or -1.
     OffsetNotFound,
     /// The offsets of two neighbouring records.
     Gap,
@@ -36,6 +37,7 @@ pub(super) struct Findings {
 struct FileFindings {
     path: PathBuf,
     pairs: Vec<(i64, i64)>,
+    /// The number of findings that were only counted, because `KEPT_MAX` was reached.
     omitted: u64,
 }
 

@@ -18,6 +18,8 @@ impl InternalFormatter {
     /// `class` is the name of Kafka's class without its package.
     pub fn by_class(class: &str) -> Option<Self> {
         Some(match class {
+            // The record types are 0 and 1 for offset commits, 2 for the metadata of a classic
+            // group, and 10 to 15 for share groups.
             "OffsetsMessageFormatter" => Self::Groups(&[0, 1]),
             "GroupMetadataMessageFormatter" => Self::Groups(&[2]),
             "ShareGroupMessageFormatter" => Self::Groups(&[10, 11, 12, 13, 14, 15]),
@@ -52,7 +54,8 @@ impl InternalFormatter {
     }
 }
 
-/// Unlike its `dump-log`, the formatter of Kafka 4.4 prints the name of the state.
+/// Replaces the number of a transaction's state by its name, as the formatter of Kafka 4.4 prints
+/// it. Kafka's `dump-log` prints the number.
 fn with_state_name(json: String) -> String {
     TxnState::NAMES
         .iter()

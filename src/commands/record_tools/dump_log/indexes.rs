@@ -1,6 +1,7 @@
 //! Prints offset indexes and time indexes, and compares their entries with the log.
 //!
-//! The index of an active segment has its full size, and zeros after its entries.
+//! The index of an active segment is preallocated, so zeros follow its entries. Entries store
+//! offsets relative to the segment, so a zeroed entry reads as the base offset.
 
 use std::io::Write;
 use std::path::Path;
@@ -36,6 +37,7 @@ pub(super) fn dump_offset_index(
     }
     for number in 0.. {
         let entry = index.offset_entry(number)?;
+        // A later entry with the base offset is the start of the preallocated zeros.
         let entry = entry.filter(|it| number == 0 || it.offset != base_offset);
         let Some(OffsetEntry { offset, position }) = entry else {
             break;
@@ -72,6 +74,7 @@ pub(super) fn dump_time_index(
     let mut previous = -1;
     for number in 0.. {
         let entry = times.time_entry(number)?;
+        // A later entry with the base offset is the start of the preallocated zeros.
         let entry = entry.filter(|it| number == 0 || it.offset != base_offset);
         let Some(TimeEntry { timestamp, offset }) = entry else {
             break;
@@ -106,10 +109,11 @@ pub(super) fn dump_time_index(
 /// Finds the batches of ascending offsets in one pass over the offset index.
 #[derive(Default)]
 struct Search {
+    /// The offset of the previous search. A lower one restarts the pass.
     offset: i64,
     /// The first entry of the offset index that is above `offset`.
     next_entry: u64,
-    /// The position of the entry before it.
+    /// The position in the log from which the next search scans batches.
     position: u64,
 }
 
@@ -187,6 +191,7 @@ impl Index {
         }))
     }
 
+    /// Converts the relative offset of an entry into an absolute one.
     fn offset(&self, relative: [u8; 4]) -> i64 {
         let relative = i32::from_be_bytes(relative);
         self.base_offset.wrapping_add(relative.into())

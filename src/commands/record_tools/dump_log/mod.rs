@@ -1,6 +1,7 @@
 //! `barnabas dump-log`: prints the files of a log directory, as `kafka-dump-log.sh`.
 //!
-//! The tool only reads, takes no lock and trusts no byte. Its memory does not grow with a file.
+//! The tool only reads, takes no lock, and expects any byte to be corrupt. Its memory does not grow
+//! with the size of a file.
 //!
 //! - `settings`: the options.
 //! - `failure`: why the tool ends early.
@@ -60,7 +61,7 @@ fn run(options: &Options) -> ExitCode {
     let dumped = files.filter(|name| !name.is_empty()).try_for_each(|name| {
         let path: PathBuf = Path::new(name).components().collect();
         let dumped = dump_file(&path, &settings, out, &mut findings);
-        // A line on standard error follows the lines of its file.
+        // Flush first, so that an error on standard error appears after the file's output.
         out.flush()?;
         match dumped {
             Err(Failure::Skipped(why)) => outcome::report(why),
@@ -73,7 +74,7 @@ fn run(options: &Options) -> ExitCode {
             let _ = findings.print(&mut BufWriter::new(io::stderr().lock()));
             ExitCode::SUCCESS
         }
-        // The reader has seen enough, as `head` does.
+        // A reader such as `head` has closed the pipe, which is not a failure.
         Err(Failure::Output(why)) if why.kind() == ErrorKind::BrokenPipe => ExitCode::SUCCESS,
         Err(failure) => {
             outcome::report(failure);

@@ -27,10 +27,11 @@ fn entry_position(number: u32) -> u64 {
     SNAPSHOT_HEADER_BYTES as u64 + u64::from(number) * snapshot::ENTRY_BYTES as u64
 }
 
-/// Returns the number of producers in a snapshot that is intact.
+/// Validates the version, size and checksum of a snapshot, and returns its number of producers.
 fn check_snapshot(file: &mut WindowedFile) -> Result<u32, Failure> {
     let invalid = |why: &str| Failure::Skipped(format!("Snapshot failed schema validation: {why}"));
     let size = file.size()?;
+    // The header has two bytes of version, four of checksum, and four for the count.
     let Some([high, low, a, b, c, d, count @ ..]) = file.array::<SNAPSHOT_HEADER_BYTES>(0)? else {
         return Err(invalid("the file ends inside its header"));
     };
@@ -67,7 +68,7 @@ fn print_producer(producer: &StoredProducer, out: &mut dyn Write) -> io::Result<
         producer.timestamp,
     )?;
     if producer.last_offset >= 0 {
-        // Sequence numbers go on with 0 after the largest one.
+        // Sequence numbers wrap around to 0 after `i32::MAX`.
         let first_sequence = producer.last_sequence.wrapping_sub(producer.offset_delta) & i32::MAX;
         write!(
             out,

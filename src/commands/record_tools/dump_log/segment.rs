@@ -24,7 +24,8 @@ pub(super) fn dump_segment(
 ) -> Result<(), Failure> {
     match base_offset(path) {
         Ok(offset) => writeln!(out, "Log starting offset: {offset}")?,
-        // Unlike the entries of an index, batches have absolute offsets.
+        // A renamed segment can still be printed: unlike index entries, batches have absolute
+        // offsets.
         Err(_) if Disk.exists(path) => {
             writeln!(
                 out,
@@ -202,6 +203,7 @@ fn print_record_metadata(
     }
 }
 
+/// Prints the meaning of a control record, or the key and the value of any other record.
 fn print_content(
     record: &StoredRecord<'_>,
     is_control: bool,

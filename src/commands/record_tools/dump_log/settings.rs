@@ -101,7 +101,7 @@ impl Settings {
     pub(super) fn parse(options: &Options) -> Result<Self, ExitCode> {
         let decoder = decoder(options)?;
         let batch_bytes_max = size(options, "max-message-size")?.unwrap_or(0);
-        // The largest number is Kafka's default, and stands for the whole file.
+        // `i32::MAX` is Kafka's default for `--max-bytes`, and stands for the whole file.
         let whole_file = u64::from(i32::MAX.unsigned_abs());
         Ok(Self {
             prints_records: decoder.is_some() || options.has("deep-iteration"),
@@ -126,6 +126,7 @@ fn size(options: &Options, name: &str) -> Result<Option<u64>, ExitCode> {
     options.number(name)?.map(unsigned).transpose()
 }
 
+/// The decoder that the options select, or `None` if keys and values are not printed.
 fn decoder(options: &Options) -> Result<Option<Decoder>, ExitCode> {
     let plain = ["print-data-log", "key-decoder-class", "value-decoder-class"];
     Ok(if options.has("offsets-decoder") {
