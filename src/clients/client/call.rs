@@ -1,5 +1,5 @@
-//! A request with the place for its response. Connections, pools and channels take it as a trait
-//! object, so only encoding and decoding are compiled for each API.
+//! A call is a request together with the slot that receives its response. Connections, pools and
+//! channels take it as a trait object, so only encoding and decoding are compiled for each API.
 
 use bytes::{Bytes, BytesMut};
 use futures_util::future::BoxFuture;
@@ -13,7 +13,8 @@ pub trait Callable: Request<Response: Send + Sync> + Sync {}
 
 impl<R: Request<Response: Send + Sync> + Sync> Callable for R {}
 
-/// Sends the request of a call and stores its response. It is boxed, so other crates have no copy.
+/// The future that sends the request of a call and stores its response. It is boxed, so that its
+/// code is not compiled again in other crates.
 pub(crate) type Exchange<'a> = BoxFuture<'a, Result<(), ClientError>>;
 
 /// A [`Call`] of any API.
@@ -50,6 +51,7 @@ impl<'a, R: Request> Call<'a, R> {
         Self::misdirected_if(request, |_| false)
     }
 
+    /// Creates a call for which `is_misdirected` recognizes a response from the wrong node.
     pub(crate) fn misdirected_if(request: &'a R, is_misdirected: fn(&R::Response) -> bool) -> Self {
         Self {
             request,

@@ -1,7 +1,9 @@
 //! Finds the broker of a cluster for each request, and repeats requests whose connection failed.
 //!
-//! A tool may connect to the controllers instead (KIP-919). These then take the place of the brokers,
-//! and a request without a certain target goes to the active one.
+//! A tool may connect to the controllers instead (KIP-919). These then take the place of the
+//! brokers, and a request that is not for a specific node goes to the active controller.
+//!
+//! A parameter `newest` limits the version of a request; `i16::MAX` means no limit.
 
 use std::collections::BTreeMap;
 use std::io::ErrorKind;
@@ -26,7 +28,7 @@ use barnabas_protocol::error::ErrorCode;
 
 const LOGGER: &str = "barnabas::client::cluster";
 
-/// The id of a broker whose id is not known yet.
+/// The id that stands for the bootstrap servers, whose real ids are not known.
 const BOOTSTRAP_ID: i32 = -1;
 
 /// The types of keys in FindCoordinator.
@@ -99,6 +101,7 @@ pub struct Cluster {
     bootstrap: Vec<(String, u16)>,
     brokers: BTreeMap<i32, BrokerAddress>,
     controller_id: i32,
+    /// The idle connection to each node, by node id. A request removes it while it is in use.
     connections: BTreeMap<i32, Connection>,
     /// The brokers whose last request failed, the latest failure last. Metadata lists a dead broker
     /// until the controller fences it.
@@ -180,7 +183,7 @@ impl Cluster {
         }
     }
 
-    /// Asks the controllers in turn until one names the active one.
+    /// Asks the controllers in turn until one of them reports which controller is active.
     async fn find_active_controller(&mut self, retries: &mut Retries) -> Result<(), ClientError> {
         let request =
             DescribeClusterRequest::default().with_endpoint_type(EndpointType::Controller as i8);
@@ -208,7 +211,8 @@ impl Cluster {
         }
     }
 
-    /// Returns whether the response has the address of the active controller.
+    /// Stores the controllers that the response lists. Returns whether the active one is among
+    /// them.
     fn learn_controllers(
         &mut self,
         response: &DescribeClusterResponse,
@@ -234,8 +238,8 @@ impl Cluster {
         &self.brokers
     }
 
-    /// Sends a request and returns its response. Repeats it until `api_timeout` has passed if the
-    /// connection failed, with another broker unless the target is a certain one.
+    /// Sends a request and returns its response. If the connection fails, the request is repeated
+    /// until `api_timeout` has passed, with another broker unless the target is a specific one.
     pub async fn call<R: Callable>(
         &mut self,
         target: Target,
@@ -285,7 +289,9 @@ impl Cluster {
             let node_id = self.node_id(target);
             let idle = self.connections.remove(&node_id);
             let idle = idle.and_then(Connection::into_open);
-            // A request that is cancelled leaves the node as failed, and its connection closed.
+            // Mark the node as failed in advance, and undo that below once it has responded. A
+            // request that is cancelled in between thus leaves the node marked and its connection
+            // closed.
             self.avoid(node_id);
             let is_new = idle.is_none();
             let mut connection = match idle {
@@ -313,7 +319,8 @@ impl Cluster {
         })
     }
 
-    /// Makes a node the last choice for requests that any node can handle.
+    /// Closes the connection to a node, and makes it the last choice for requests that any node can
+    /// handle.
     fn avoid(&mut self, node_id: i32) {
         self.connections.remove(&node_id);
         self.failed.retain(|id| *id != node_id);
@@ -365,11 +372,12 @@ impl Cluster {
         })
     }
 
+    /// Chooses the node that gets a request for `target`.
     fn node_id(&self, target: Target) -> i32 {
         let controller = self.controller_id;
         match target {
             Target::Broker(node_id) => node_id,
-            // Controllers forward nothing.
+            // Controllers do not forward requests, so each must go to the active one.
             Target::Any | Target::Controller if self.endpoint_type == EndpointType::Controller => {
                 controller
             }
@@ -383,7 +391,8 @@ impl Cluster {
         }
     }
 
-    /// A connected node, or else the one whose last failure is the oldest.
+    /// Returns a connected node, or else one that has not failed, or else the one whose last
+    /// failure is the oldest.
     fn any_node(&self) -> i32 {
         let connected = self.connections.keys().next().copied();
         let known = self.brokers.keys().copied().chain([BOOTSTRAP_ID]);
@@ -450,6 +459,8 @@ impl Cluster {
         self.coordinator(TRANSACTION_KEY, transactional_id).await
     }
 
+    /// Sends FindCoordinator until the coordinator of `key` is available or `api_timeout` has
+    /// passed. The inner error is the error code of the last response.
     async fn coordinator(
         &mut self,
         key_type: i8,
@@ -490,7 +501,8 @@ fn log_failure(message: &str, is_final: bool) {
     }
 }
 
-/// What the user of a tool can pass or change after a failed connection, as a further sentence.
+/// Returns a sentence to append to a connection error, which suggests what the user of a tool can
+/// pass or change. It is empty if there is no advice.
 fn advice(error: &ClientError, node_id: i32) -> &'static str {
     match (error, node_id) {
         (ClientError::Disconnected { .. }, BOOTSTRAP_ID) => SECURITY_ADVICE,

@@ -35,12 +35,14 @@ use barnabas_protocol::tags;
 /// first batch is larger.
 const RESPONSE_BYTES_MAX: usize = 1 << 30;
 
-/// The number of bytes to reserve for the part of a response that has not arrived yet. The
-/// responses to a follower fit in by default, so they are never copied to a larger buffer.
+/// The most bytes to allocate for a response before it has arrived. With default options, the Fetch
+/// responses to a follower fit, so they are never copied to a larger buffer.
 const RESERVED_BYTES: usize = 16 << 20;
-/// The usual response to a follower that keeps pace fits. Copying it is cheaper than a second read.
+/// The size of the read buffer of a plaintext socket. The usual Fetch response to a follower that
+/// is caught up fits. Copying it is cheaper than a second read.
 const READ_BUFFER_BYTES: usize = 32 << 10;
-/// The request of a follower with a dozen changed partitions fits, so its buffer does not grow.
+/// The initial capacity of the buffer of a request. The Fetch request of a follower with a dozen
+/// changed partitions fits, so its buffer does not grow.
 const USUAL_REQUEST_BYTES: usize = 512;
 
 /// The versions of ApiVersions to try, the newest first. A broker answers an unknown version with
@@ -57,13 +59,16 @@ impl<T: AsyncRead + AsyncWrite + Debug + Send + Sync + Unpin> Stream for T {}
 pub struct Connection {
     stream: Box<dyn Stream>,
     address: String,
-    /// The addresses of this end and of the other; boxed, since many futures hold a connection.
+    /// The local and the peer address of the socket; boxed, since many futures hold a connection.
     ends: Box<[SocketAddr; 2]>,
     client_id: StrBytes,
+    /// The correlation id of the last request that was written. The first request has 1.
     correlation_id: i32,
     timeout: Duration,
+    /// The versions that the broker supports, by API key.
     versions: HashMap<i16, VersionRange>,
     api_versions: ApiVersionsResponse,
+    /// When and how to reauthenticate (KIP-368); `None` without a SASL session that expires.
     renewal: Option<Box<Renewal>>,
 }
 
@@ -81,8 +86,9 @@ impl Connection {
         Box::pin(Self::establish(address, security, client_id, timeout_after))
     }
 
-    /// [`Self::check_process`] without a login. A listener with SASL answers only one request before
-    /// that, so this is the first of a new connection.
+    /// Opens a connection and runs `check_process` on it without authenticating. A SASL listener
+    /// answers only one ApiVersions request before authentication, so the check must be the first
+    /// request of a new connection.
     pub async fn check_process_at(
         address: (&str, u16),
         security: &Security,
@@ -120,6 +126,7 @@ impl Connection {
         Ok(connection)
     }
 
+    /// Opens the socket, with TLS if configured, but sends no request.
     async fn without_versions(
         (host, port): (&str, u16),
         security: &Security,
@@ -170,6 +177,7 @@ impl Connection {
         self.common_version(R::KEY, R::VERSIONS)
     }
 
+    /// The newest version of an API that is both in `own` and in the range of the broker.
     pub(crate) fn common_version(&self, api_key: i16, own: VersionRange) -> Option<i16> {
         let broker = self.versions.get(&api_key)?;
         let newest = broker.max.min(own.max);
@@ -179,6 +187,7 @@ impl Connection {
     /// The newest version of a request that both sides support.
     pub(crate) fn version_for(&self, call: &dyn AnyCall) -> Result<i16, ClientError> {
         let version = self.common_version(call.api_key(), call.versions());
+        // The APIs that only Barnabas has are sent in version 0 if the broker does not list them.
         let version = version.or_else(|| is_private(call.api_key()).then_some(0));
         version.ok_or_else(|| self.unsupported(call.api_key()))
     }
@@ -211,6 +220,7 @@ impl Connection {
         Ok(call.into_response())
     }
 
+    /// Sends the request of `call` in `version`, and stores the response in `call`.
     pub(crate) async fn exchange(
         &mut self,
         call: &mut dyn AnyCall,
@@ -221,8 +231,9 @@ impl Connection {
         self.decode(call, body, version)
     }
 
-    /// Sends several requests before it waits for the first response. `responses` gets those that
-    /// have arrived, also before an error. It is `None` for Produce with acks=0, which has none.
+    /// Sends several requests, in a version of at most `newest`, before it waits for the first
+    /// response. Each response is appended to `responses` as it arrives, so the earlier ones
+    /// survive an error. Pass `None` for Produce with acks=0, which has no responses.
     pub async fn call_pipelined<R: Callable>(
         &mut self,
         requests: &[R],
@@ -257,7 +268,9 @@ impl Connection {
         *self.ends
     }
 
-    /// Asks whether the other end is the process with this id; `None` from Apache Kafka.
+    /// Asks, in a tagged field of ApiVersions, whether the peer is the process with this
+    /// incarnation id. Returns `None` if the response lacks that field, as one from Apache Kafka
+    /// does.
     pub async fn check_process(
         &mut self,
         incarnation_id: Uuid,
@@ -284,7 +297,7 @@ impl Connection {
     pub async fn closed(&mut self) -> bool {
         match self.stream.read(&mut [0]).await {
             Ok(bytes) => bytes == 0,
-            // A process that is killed does not end its TLS session.
+            // A process that is killed closes its socket without the `close_notify` of TLS.
             Err(error) => error.kind() == io::ErrorKind::UnexpectedEof,
         }
     }
@@ -299,13 +312,15 @@ impl Connection {
         (!self.is_closed()).then_some(self)
     }
 
+    /// Sends ApiVersions, and stores the versions that the broker supports.
     async fn negotiate_versions(&mut self) -> Result<(), ClientError> {
         let request = api_versions_request();
         for version in VERSIONS_OF_API_VERSIONS {
             let mut call = Call::new(&request);
             self.write_request(&call, version).await?;
             let body = self.receive().await?;
-            // The error code is the first field in every version.
+            // In every version, the error code follows the 4 bytes of the correlation id. 35 is
+            // UNSUPPORTED_VERSION.
             let is_unsupported = body.get(4..6) == Some(&[0, 35]);
             if is_unsupported && version > 0 {
                 continue;
@@ -327,7 +342,8 @@ impl Connection {
         Ok(())
     }
 
-    /// Any request may renew the login, so its future is boxed like that of [`Self::open`].
+    /// Authenticates with SASL. Any request may have to reauthenticate first, so this future is
+    /// boxed like that of `open`.
     fn log_in(&mut self, login: Arc<Login>) -> BoxFuture<'_, Result<(), ClientError>> {
         Box::pin(self.exchange_sasl_messages(login))
     }
@@ -381,6 +397,7 @@ impl Connection {
         }
     }
 
+    /// Like `call`, but does not check whether reauthentication is due.
     async fn call_during_login<R: Callable>(
         &mut self,
         request: &R,
@@ -393,10 +410,12 @@ impl Connection {
         Ok(call.into_response())
     }
 
-    /// Renews the session first if it is about to end. No response is outstanding at this point.
+    /// Writes a request, after reauthenticating if the SASL session is about to expire. No response
+    /// is outstanding at this point.
     async fn send(&mut self, call: &dyn AnyCall, version: i16) -> Result<(), ClientError> {
         if let Some(renewal) = self.renewal.take_if(|it| it.due <= clock::now()) {
-            // On a new connection, a login may succeed that has failed here, and reports why not.
+            // A failure is reported as a lost connection, so that the caller opens a new one. There
+            // the authentication either succeeds or reports the real cause.
             let renewed = self.log_in(renewal.login).await;
             renewed.map_err(|error| self.disconnected(io::Error::other(error)))?;
         }
@@ -406,6 +425,7 @@ impl Connection {
     async fn write_request(&mut self, call: &dyn AnyCall, version: i16) -> Result<(), ClientError> {
         self.correlation_id = self.correlation_id.wrapping_add(1);
         let mut frame = BytesMut::with_capacity(USUAL_REQUEST_BYTES);
+        // A placeholder for the size, which is filled in below.
         frame.put_i32(0);
         let client_id = self.client_id.clone();
         let encoded = call.encode(version, self.correlation_id, client_id, &mut frame);
@@ -460,7 +480,8 @@ impl Connection {
 
     fn disconnected(&self, source: io::Error) -> ClientError {
         let address = self.address.clone();
-        // The first request is ApiVersions, which a listener with SASL serves without a login.
+        // A SASL listener serves the first request, ApiVersions, without authentication. A
+        // connection that ends at the second request therefore suggests that SASL is required.
         let source = match self.correlation_id {
             2 => explain_end(source, "the listener may require a login with SASL"),
             _ => source,
@@ -481,6 +502,8 @@ pub fn api_versions_request() -> ApiVersionsRequest {
         .with_client_software_version(StrBytes::from_static_str(env!("CARGO_PKG_VERSION")))
 }
 
+/// Opens the stream that `security` selects: a relay, plaintext or TLS. Also returns the local and
+/// the peer address, which are `0.0.0.0:0` for a relay.
 async fn connect(
     host: &str,
     port: u16,
@@ -525,6 +548,7 @@ fn is_tls_error(error: &io::Error) -> bool {
         .is_some_and(|source| source.is::<rustls::Error>())
 }
 
+/// Reads one size-prefixed response, and returns it without the size.
 async fn read_frame(stream: &mut dyn Stream) -> io::Result<Bytes> {
     let size = stream.read_i32().await?;
     if size.to_be_bytes() == *b"HTTP" {

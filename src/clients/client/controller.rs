@@ -50,8 +50,10 @@ pub trait LocalController: Send + Sync {
 #[derive(Clone)]
 pub struct ControllerRoute {
     pub node_id: NodeId,
+    /// Follows the active controller; `None` while this node knows of none.
     pub location: watch::Receiver<Option<ControllerLocation>>,
     pub connector: NodeConnector,
+    /// The controller in this process, if this node has that role.
     pub local: Option<Arc<dyn LocalController>>,
 }
 
@@ -69,7 +71,9 @@ impl ControllerRoute {
 /// Connections to the active controller, which are opened when requests need them.
 pub struct ControllerChannel {
     route: ControllerRoute,
+    /// The unused connections, each with the id of the controller to which it was opened.
     idle: Mutex<Vec<(NodeId, Connection)>>,
+    /// Limits the requests in flight, and thus the connections, to `CONNECTIONS_MAX`.
     permits: Semaphore,
 }
 
@@ -84,8 +88,8 @@ impl ControllerChannel {
         self.call_at_most(request, timeout, usize::MAX).await
     }
 
-    /// Also gives up after `attempts` connections have ended instead of a response, since the request
-    /// itself may be the cause.
+    /// Like `call`, but also gives up once `attempts` connections have failed before the response,
+    /// since the request itself may be what makes them fail.
     pub async fn call_at_most<R: ControllerRequest>(
         &self,
         request: &R,
@@ -97,6 +101,8 @@ impl ControllerChannel {
         Ok(call.into_response())
     }
 
+    /// Sends the call until it is answered or `timeout` has passed. Starts over whenever the active
+    /// controller changes.
     fn exchange<'a>(
         &'a self,
         call: &'a mut dyn AnyCall,
@@ -126,6 +132,11 @@ impl ControllerChannel {
         self.route.location.borrow().is_some()
     }
 
+    /// Repeats the call to one controller until it responds as the active one. Without a
+    /// `location`, it waits until the caller cancels it.
+    ///
+    /// `attempts` counts down the connections that may still fail. `failure` always holds the
+    /// latest error, for the caller to return at its deadline.
     async fn call_until_answered(
         &self,
         location: Option<ControllerLocation>,
@@ -180,6 +191,7 @@ impl ControllerChannel {
             .map_err(|error| failed(error.to_string()))
     }
 
+    /// Sends the call once over a connection. If the exchange fails, it decrements `attempts`.
     async fn call_remote(
         &self,
         location: &ControllerLocation,
@@ -206,7 +218,8 @@ impl ControllerChannel {
         Ok(())
     }
 
-    /// The caller owns the connection, so that a cancelled request closes it.
+    /// Takes an idle connection to this controller, or opens one. The caller owns the connection,
+    /// so that a cancelled request closes it.
     async fn take_connection(
         &self,
         location: &ControllerLocation,
@@ -238,6 +251,7 @@ fn is_not_controller(error_code: i16) -> bool {
     error_code == ErrorCode::NotController.code()
 }
 
+/// Implements `ControllerRequest` for requests whose response has one top-level error code.
 macro_rules! with_one_error_code {
     ($($request:ident)+) => { $(
         impl ControllerRequest for $request {
@@ -255,7 +269,8 @@ with_one_error_code! {
 }
 
 impl ControllerRequest for AlterPartitionRequest {
-    /// A former controller recognizes its state by epochs that it does not know (KAFKA-14154).
+    /// A former controller finds out that it was replaced when a partition has epochs that it does
+    /// not know. It then returns NOT_CONTROLLER for that partition (KAFKA-14154).
     fn is_not_controller(response: &Self::Response) -> bool {
         let mut partitions = response.topics.iter().flat_map(|topic| &topic.partitions);
         is_not_controller(response.error_code)

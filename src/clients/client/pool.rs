@@ -23,6 +23,7 @@ pub struct ConnectionPool {
 
 struct NodeConnections {
     idle: Mutex<Vec<Connection>>,
+    /// Limits the requests in flight to this node, and thus its connections, to `CONNECTIONS_MAX`.
     permits: Semaphore,
 }
 
@@ -70,7 +71,7 @@ impl ConnectionPool {
         })
     }
 
-    /// Like [`Self::call`], but sends nothing to a node that lists the API of `Other`.
+    /// Like `call`, but sends nothing and returns `None` if the node supports the API `Other`.
     pub async fn call_unless_listed<R: Callable, Other: Request>(
         &self,
         node: NodeId,
@@ -90,6 +91,7 @@ impl ConnectionPool {
         Ok(Some(call.into_response()))
     }
 
+    /// Takes an idle connection that is still open, or opens a new one.
     async fn take(
         &self,
         connections: &NodeConnections,
@@ -145,7 +147,8 @@ impl NodeConnections {
         Ok(())
     }
 
-    /// Drops the connections to a process that has ended, so that no request is lost on one.
+    /// Takes an idle connection. Connections that the peer has closed are dropped, so that no
+    /// request is lost on one.
     fn take_open(&self) -> Option<Connection> {
         let mut idle = self.idle.lock();
         while idle.pop_if(Connection::is_closed).is_some() {}

@@ -29,9 +29,11 @@ pub trait Relay: fmt::Debug + Send + Sync {
 pub(super) struct RelayedStream {
     relay: Arc<dyn Relay>,
     address: (String, u16),
+    /// The request that was written since the last flush, with its size prefix.
     written: BytesMut,
-    /// The lock only makes the stream `Sync`.
+    /// The exchange whose response has not arrived yet. The lock only makes the stream `Sync`.
     pending: Mutex<Option<BoxFuture<'static, io::Result<Bytes>>>>,
+    /// The part of the size prefix and of the response that was not read yet.
     unread: Option<Chain<Bytes, Bytes>>,
 }
 

@@ -15,7 +15,8 @@ pub struct Security {
     pub relay: Option<Arc<dyn Relay>>,
 }
 
-/// A session that the broker ends unless the connection logs in again.
+/// When and with which credentials a connection must reauthenticate, before the broker ends its
+/// SASL session.
 #[derive(Debug)]
 pub(super) struct Renewal {
     pub(super) login: Arc<Login>,
@@ -23,7 +24,8 @@ pub(super) struct Renewal {
 }
 
 impl Renewal {
-    /// Returns `None` for a session without an end. Kafka's clients renew after 85 % to 95 %.
+    /// Schedules reauthentication after 85 % of the session's lifetime; Kafka's clients choose
+    /// between 85 % and 95 %. Returns `None` for a session that does not expire.
     pub(super) fn of(login: Arc<Login>, began: Instant, lifetime_ms: i64) -> Option<Box<Self>> {
         let lifetime_ms = u64::try_from(lifetime_ms).ok().filter(|ms| *ms > 0)?;
         let due = began.checked_add(Duration::from_millis(lifetime_ms).mul_f64(0.85))?;

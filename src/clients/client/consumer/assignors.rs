@@ -50,7 +50,7 @@ impl Assignor {
         format!("org.apache.kafka.clients.consumer.{self:?}Assignor")
     }
 
-    /// Returns the ordered partitions of each member.
+    /// Returns the sorted partitions of each member, in the order of `members`.
     pub(crate) fn assign(self, members: &[Member], topics: &Topics) -> Vec<Vec<PartitionKey>> {
         let partitions = topics
             .iter()
@@ -79,6 +79,7 @@ impl Assignor {
 /// The index of the member for each partition.
 type Owners = Vec<Option<usize>>;
 
+/// The indexes of the members that subscribe to `topic`.
 fn readers<'a>(members: &'a [Member], topic: &'a str) -> impl Iterator<Item = usize> + 'a {
     (0..members.len()).filter(|index| members[*index].reads(topic))
 }
@@ -99,6 +100,7 @@ fn by_ranges(members: &[Member], partitions: &[PartitionKey]) -> Owners {
     owners
 }
 
+/// Round robin: each partition goes to the next member that subscribes to its topic.
 fn in_turn(members: &[Member], partitions: &[PartitionKey]) -> Owners {
     let mut next = 0;
     let owner = |(topic, _): &PartitionKey| {
@@ -110,7 +112,8 @@ fn in_turn(members: &[Member], partitions: &[PartitionKey]) -> Owners {
     partitions.iter().map(owner).collect()
 }
 
-/// Leaves partitions with their owners, unless another reader has at least two fewer.
+/// Sticky: a partition stays with its owner, unless another subscriber of its topic has at least
+/// two partitions fewer.
 fn with_few_moves(members: &[Member], partitions: &[PartitionKey]) -> Owners {
     let owner =
         |key: &PartitionKey| readers(members, &key.0).find(|it| members[*it].owned.contains(key));

@@ -1,5 +1,7 @@
 //! Reads records from partitions: finds their leaders or a replica in the consumer's rack, and keeps
-//! one fetch under way to each broker. A record counts as consumed only after [`Consumer::advance`].
+//! one fetch under way to each broker. A record counts as consumed only after `Consumer::advance`.
+//!
+//! A leader id or a leader epoch of -1 means that it is not known.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::ops::Range;
@@ -59,7 +61,8 @@ pub struct ConsumerOptions {
     pub max_partition_fetch_bytes: i32,
     /// `client.rack`; empty for none.
     pub rack: String,
-    /// How long the consumer trusts a preferred replica, and the list of its partitions.
+    /// How long the consumer uses a preferred replica, and the list of its partitions, before it
+    /// asks again.
     pub metadata_max_age: Duration,
     /// Whether a broker may create a missing topic.
     pub creates_topics: bool,
@@ -93,15 +96,19 @@ pub struct Consumer {
     fetches: FuturesUnordered<BoxFuture<'static, Fetched>>,
     /// The records of the last response that are not consumed yet. No list is empty.
     received: VecDeque<(PartitionKey, VecDeque<ReceivedRecord>)>,
+    /// The earliest time at which missing leaders and offsets are looked up again.
     next_lookup: Instant,
     backoff: Backoff,
-    /// Each fetch begins with another partition, since its size limit can leave out the last ones.
+    /// The number of fetches so far. It rotates the partitions of a fetch, since the size limit of
+    /// a response can leave out the last ones.
     fetch_count: usize,
     /// Whether a broker lacked a topic, so that the subscription may have changed.
     pub(crate) has_missed_topic: bool,
+    /// The partitions that lost records to a deletion before these were fetched.
     overtaken: BTreeSet<PartitionKey>,
 }
 
+/// The result of one fetch from one broker. On success, it hands the connection back.
 struct Fetched {
     broker: i32,
     /// The offsets that were requested.
@@ -109,6 +116,7 @@ struct Fetched {
     outcome: Result<(Connection, FetchResponse), ClientError>,
 }
 
+/// How far the consumer has read one partition, and from which broker it reads.
 #[derive(Clone, Debug)]
 struct Position {
     /// The next offset to fetch; `None` until it is looked up with `offset_reset`.
@@ -117,15 +125,17 @@ struct Position {
     was_in_range: bool,
     /// The offset before which reading stops.
     end_offset: Option<i64>,
-    /// The leader epoch of the last fetched record, by which a leader finds that it lacks that record.
+    /// The leader epoch of the last fetched record. The leader uses it to detect that its log was
+    /// truncated below the position of this consumer.
     fetched_epoch: i32,
+    /// The leader epoch of the last consumed record, which is committed with the offset.
     consumed_epoch: Option<i32>,
     leader: i32,
     /// Without the epoch in a request, a former leader would continue to serve it as a follower.
     leader_epoch: i32,
     /// The replica that the leader has named instead of itself, and since when (KIP-392).
     preferred_replica: Option<(i32, Instant)>,
-    /// The offset for which an error of the server was logged.
+    /// The offset at which UNKNOWN_SERVER_ERROR was last logged, so that it is logged only once.
     failed_at: Option<i64>,
     topic_id: Uuid,
 }
@@ -141,6 +151,7 @@ impl Position {
         self.preferred_replica = None;
     }
 
+    /// Moves to `offset`. With `None`, the offset is looked up again with `offset_reset`.
     fn seek(&mut self, offset: Option<i64>) {
         self.offset = offset;
         self.fetched_epoch = -1;
@@ -285,7 +296,8 @@ impl Consumer {
             && self.partitions.values().all(Position::is_at_end)
     }
 
-    /// Waits for the next response of any broker, but not beyond `until`. All records must be consumed.
+    /// Starts fetches and waits for the next response of any broker, but not beyond `until`. The
+    /// caller must have consumed all received records.
     pub(crate) async fn fetch(
         &mut self,
         cluster: &mut Cluster,
@@ -328,6 +340,8 @@ impl Consumer {
         self.look_up(cluster).await
     }
 
+    /// Finds missing leaders and offsets, unless the backoff after the last lookup is still
+    /// running.
     async fn look_up(&mut self, cluster: &mut Cluster) -> Result<(), ConsumerError> {
         if clock::now() < self.next_lookup || !self.needs_lookup() {
             return Ok(());
@@ -372,6 +386,8 @@ impl Consumer {
         Ok(())
     }
 
+    /// Looks up the end offsets for `stops_at_end`, and applies `offset_reset` to the partitions
+    /// without a position.
     async fn find_offsets(&mut self, cluster: &mut Cluster) -> Result<(), ConsumerError> {
         if self.options.stops_at_end {
             let ends = self.list_offsets(cluster, LATEST, |it| it.end_offset.is_none());
@@ -386,7 +402,8 @@ impl Consumer {
             OffsetReset::Earliest => self.list_offsets(cluster, EARLIEST, is_missing).await?,
             OffsetReset::Latest => self.list_offsets(cluster, LATEST, is_missing).await?,
             OffsetReset::ByDuration(ms) => {
-                // The end is for partitions without such a record. It comes first, so none is skipped.
+                // A partition without a recent enough record starts at its end. The ends are listed
+                // first, so that a record written between the two requests is not skipped.
                 let ends = self.list_offsets(cluster, LATEST, is_missing).await?;
                 let since = clock::wall_ms().saturating_sub(ms).max(0);
                 let mut found = self.list_offsets(cluster, since, is_missing).await?;
@@ -417,7 +434,8 @@ impl Consumer {
         Ok(())
     }
 
-    /// Asks the leaders of some partitions for an offset. Partitions that must be asked again are left out.
+    /// Asks the leaders for the offset at `timestamp` in the partitions that `is_wanted` selects.
+    /// Partitions with a temporary error are left out of the result.
     async fn list_offsets(
         &self,
         cluster: &mut Cluster,
@@ -499,6 +517,7 @@ impl Consumer {
                 .filter_map(|(key, it)| Some(((*key).clone(), it.offset?)));
             let offsets = offsets.collect();
             let idle = self.connections.insert(broker, None).flatten();
+            // `Err` is no failure here: it holds the future that opens a new connection.
             let connection = idle.ok_or_else(|| cluster.open_connection(broker));
             self.fetches.push(Box::pin(async move {
                 let exchange = async {
@@ -519,8 +538,10 @@ impl Consumer {
         }
     }
 
+    /// Returns to the leader in the partitions whose preferred replica was chosen too long ago.
     fn expire_preferred_replicas(&mut self) {
-        // A choice that expires before the next fetch would prevent any read.
+        // A preferred replica must stay valid for longer than one fetch can wait. Otherwise it
+        // could expire before it is used, and nothing would ever be read.
         let wait = Duration::from_millis(self.options.fetch_max_wait_ms.unsigned_abs().into());
         let age_max = self
             .options
@@ -537,7 +558,8 @@ impl Consumer {
     fn request(&self, partitions: &[(&PartitionKey, &Position)]) -> FetchRequest {
         let topics = partitions.chunk_by(|a, b| a.0.0 == b.0.0).map(|of_topic| {
             let partitions = of_topic.iter().map(|((_, index), position)| {
-                // A follower that lags would report a difference too.
+                // Only the leader gets the last fetched epoch. A follower that merely lags would
+                // report a diverging log too.
                 let is_of_leader = position.preferred_replica.is_none();
                 FetchPartition::default()
                     .with_partition(*index)
@@ -618,6 +640,8 @@ impl Consumer {
         Ok(())
     }
 
+    /// Applies the part of a Fetch response for one partition: handles its error or truncation, or
+    /// queues its records and advances the position.
     fn receive(&mut self, key: PartitionKey, data: &PartitionData) -> Result<(), ConsumerError> {
         let (topic, partition) = &key;
         let Some(position) = self.partitions.get_mut(&key) else {
@@ -639,7 +663,8 @@ impl Consumer {
                 return Ok(());
             }
             Err(code) if is_retriable(code) => {
-                // No change of the metadata mends this one, so the wait would have no explanation.
+                // New metadata does not fix this error, so log it. Otherwise the consumer would
+                // seem to hang without a reason.
                 if code == ErrorCode::UnknownServerError && position.failed_at != position.offset {
                     position.failed_at = position.offset;
                     let offset = position.offset.unwrap_or_default();
@@ -665,7 +690,8 @@ impl Consumer {
         let Some(mut next) = position.offset else {
             return Ok(());
         };
-        // The leader has found a position beyond the end valid.
+        // The leader has accepted the position. If that lies beyond the recorded end, the end moves
+        // up to it, so that the partition counts as finished.
         position.end_offset = position.end_offset.map(|end| end.max(next));
         let bytes = data.records.clone().unwrap_or_default();
         let mut records = VecDeque::new();

@@ -7,7 +7,8 @@ use crate::{Callable, Cluster, Connection};
 use barnabas_os::clock;
 use barnabas_protocol::error::ErrorCode;
 
-/// A member without a coordinator fetches again after this time, and then searches on.
+/// The time limit for finding the coordinator. After it, the member returns to fetching, and
+/// searches again later.
 const LOOKUP_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Sends requests to the broker that currently coordinates a group.

@@ -33,7 +33,9 @@ pub async fn last_records(
     };
     let mut found: BTreeMap<PartitionKey, VecDeque<ReceivedRecord>> = BTreeMap::new();
     let mut window = i64::try_from(count).unwrap_or(i64::MAX);
-    // Markers, aborted transactions and compaction leave offsets without a record.
+    // Markers, aborted transactions and compaction leave offsets without a record, so the last
+    // `count` offsets may hold too few. Each round therefore reads the `window` offsets before
+    // those of the previous round, and the window grows fourfold.
     while count > 0 && !unread.is_empty() {
         for (key, range) in &mut unread {
             let from = range.end.saturating_sub(window).max(range.start);
@@ -53,7 +55,7 @@ pub async fn last_records(
     Ok(merge_newest(found.into_values().collect(), count))
 }
 
-/// Keeps the last `count` records of each partition.
+/// Reads each partition to the end of its range, and returns its last `count` records.
 async fn read_to_end(
     consumer: &mut Consumer,
     cluster: &mut Cluster,
@@ -77,6 +79,7 @@ async fn read_to_end(
     Ok(read)
 }
 
+/// Takes the `count` newest records from the ends of the partitions, and returns them oldest first.
 fn merge_newest(
     mut partitions: Vec<VecDeque<ReceivedRecord>>,
     count: usize,

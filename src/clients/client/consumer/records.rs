@@ -70,6 +70,8 @@ impl AbortedTransactions {
         }
     }
 
+    /// Whether `batch` belongs to an aborted transaction. It opens the pending transactions that
+    /// begin at or before the batch, so batches must be passed in offset order.
     fn contains(&mut self, batch: &Batch<'_>) -> bool {
         while let Some((first_offset, producer_id)) = self.pending.first().copied()
             && first_offset <= batch.header.last_offset()

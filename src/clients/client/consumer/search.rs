@@ -10,8 +10,9 @@ use barnabas_protocol::records::any_batch::{AnyBatch, AnyBatches};
 
 /// A batch that is larger after its decompression is skipped, since a search runs within a broker.
 const DECOMPRESSED_BYTES_MAX: u64 = 24 << 20;
-/// A search offers its core to other threads after so many bytes, which take about 50 µs. The
-/// scheduler would let the thread of a client wait for a millisecond.
+/// A search yields its core to other threads after this many bytes, which take about 50 µs to
+/// search. Otherwise the scheduler would keep a thread that serves clients waiting for a
+/// millisecond.
 const BYTES_BETWEEN_YIELDS: u64 = 64 << 10;
 
 /// The response of a leader for one partition.
@@ -25,6 +26,8 @@ pub struct Fetched {
 }
 
 impl Fetched {
+    /// Whether a transactional batch lies below the last stable offset, so that its transaction is
+    /// already committed or aborted.
     pub fn has_ended_transactions(&self) -> bool {
         AnyBatches::new(&self.batches)
             .map_while(Result::ok)
@@ -53,9 +56,10 @@ pub struct Searched {
     pub skipped: Option<(i64, String)>,
 }
 
-/// Passes the records within `offsets` to `visit`, for as long as that continues. Moves the start
-/// of `offsets` behind what was looked at. Returns early after much work, since batches of few bytes
-/// can be large after their decompression.
+/// Passes the records within `offsets` to `visit`, until it returns anything but `Step::Continue`.
+/// Moves the start of `offsets` past the records that were examined. Returns early once
+/// `DECOMPRESSED_BYTES_MAX` bytes were unpacked, since small batches can decompress to a large
+/// size.
 pub fn search(
     fetched: &Fetched,
     offsets: &mut Range<i64>,
@@ -79,6 +83,7 @@ pub fn search(
         let mut goes_on = true;
         searched.bytes += batch.bytes().len() as u64;
         let visited = visit_batch(&batch, aborted, DECOMPRESSED_BYTES_MAX, |record| {
+            // The 16 extra bytes make empty records count as work too.
             unpacked += record.size() as u64 + 16;
             if goes_on && offsets.contains(&record.offset) {
                 let step = visit(&record);
@@ -92,6 +97,7 @@ pub fn search(
         }
         if let Err(reason) = visited {
             searched.skipped = Some((offsets.start, reason));
+            // An unreadable batch may have been decompressed up to the limit, so end this call.
             unpacked = DECOMPRESSED_BYTES_MAX;
         }
         offsets.start = offsets.start.max(end.min(offsets.end));

@@ -3,6 +3,8 @@
 //!
 //! A fetch outlasts the call that has started it. So an idle broker delays no other, and a cancelled
 //! call loses no acknowledgement.
+//!
+//! A link is the connection to one broker together with the share session on it.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::convert::Infallible;
@@ -61,7 +63,8 @@ struct Link {
 }
 
 impl Link {
-    /// False if the last fetch had acknowledgements, and has lost its connection or its session.
+    /// Returns false, and logs a warning, if the last fetch carried acknowledgements and lost its
+    /// connection or its session.
     fn has_delivered(&self, response: &Result<ShareFetchResponse, ClientError>) -> bool {
         !self.has_acknowledged
             || response
@@ -98,6 +101,7 @@ pub struct ShareConsumer {
     source: i32,
     /// The partition and the offset of the record that was returned last.
     returned: Option<(SharePartition, i64)>,
+    /// Whether the brokers have accepted all acknowledgements so far.
     is_confirmed: bool,
 }
 
@@ -123,7 +127,8 @@ impl ShareConsumer {
         &self.options.group_id
     }
 
-    /// Waits for the next record, however long the cluster is away, and keeps the membership alive.
+    /// Waits for the next record, however long the cluster is unreachable, and keeps the membership
+    /// alive.
     ///
     /// `wanted` is the number of records after which the caller stops. No leader is asked for more,
     /// because a record that is acquired and not returned loses one of its deliveries.
@@ -146,7 +151,8 @@ impl ShareConsumer {
             clock::sleep_until(self.member.next_heartbeat).await;
             match self.member.send_heartbeat(cluster).await {
                 Ok(is_reassigned) => self.needs_leaders |= is_reassigned,
-                // The next call for a record meets an error that lasts.
+                // If the error is permanent, the next call of `next_record` gets it too and returns
+                // it.
                 Err(_) => clock::sleep(RETRY_DELAY).await,
             }
         }
@@ -171,6 +177,7 @@ impl ShareConsumer {
                     .member
                     .partitions_by_leader(cluster, self.options.creates_topics)
                     .await?;
+                // Partitions without a leader are listed under -1, and need another lookup.
                 self.needs_leaders = self.partitions_by_leader.remove(&-1).is_some();
             }
             self.connect(cluster).await?;
@@ -206,7 +213,8 @@ impl ShareConsumer {
 
     /// Sends the last acknowledgements, releases all other records and leaves the group.
     pub async fn close(&mut self, cluster: &mut Cluster) -> Result<(), ConsumerError> {
-        // A broker that is silent must hold up neither the others nor the coordinator.
+        // The sessions end concurrently and with a time limit, so that a broker that does not
+        // respond delays neither the other brokers nor the request to leave the group.
         let links = std::mem::take(&mut self.links).into_values().flatten();
         let group_id = self.member.group_id.clone();
         let member_id = self.member.id.clone();
@@ -267,6 +275,7 @@ impl ShareConsumer {
             let mut request = link.session.next_fetch(partitions, limits.clone());
             let mut sent = request.topics.iter().flat_map(|it| &it.partitions);
             link.has_acknowledged = sent.any(|it| !it.acknowledgement_batches.is_empty());
+            // The acquire mode exists from version 2 on; 0 is its default.
             if link.connection.version_of::<ShareFetchRequest>() < Some(2) {
                 request.share_acquire_mode = 0;
             }
@@ -289,7 +298,8 @@ impl ShareConsumer {
         }
     }
 
-    /// A fetch without session and partitions.
+    /// Builds a ShareFetch request that has only the ids and the limits. The session adds its epoch
+    /// and its partitions.
     fn limits(&self, wanted: Option<u64>) -> ShareFetchRequest {
         let options = &self.options;
         let wanted = wanted.and_then(|count| i32::try_from(count).ok());
@@ -307,6 +317,7 @@ impl ShareConsumer {
         }
     }
 
+    /// Queues the acquired records of a finished fetch, and makes its link available again.
     fn receive(&mut self, fetched: Fetched) -> Result<(), ConsumerError> {
         let Fetched {
             broker,
@@ -417,13 +428,14 @@ async fn finish_after(ids: SessionIds<'_>, fetch: BoxFuture<'static, Fetched>) -
     }
 }
 
+/// Whether the error code of an acknowledgement is NONE. Logs a warning otherwise.
 fn is_accepted(acknowledge_error_code: i16) -> bool {
     ErrorCode::check(acknowledge_error_code)
         .err()
         .is_none_or(unconfirmed)
 }
 
-/// Warns, and returns false.
+/// Logs that an acknowledgement is not confirmed, and returns false for the caller to pass on.
 fn unconfirmed(why: impl std::fmt::Display) -> bool {
     warn!("Records may be delivered again, because their acknowledgement is not confirmed: {why}");
     false

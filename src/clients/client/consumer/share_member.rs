@@ -18,7 +18,8 @@ use barnabas_protocol::error::ErrorCode;
 const JOIN: i32 = 0;
 const LEAVE: i32 = -1;
 
-/// The longest time between heartbeats without a partition. Kafka assigns none at the first.
+/// The longest time between heartbeats while no partition is assigned. Kafka assigns none in its
+/// response to the first heartbeat.
 const UNASSIGNED_INTERVAL: Duration = Duration::from_millis(500);
 
 /// A partition by topic id and index.
@@ -131,7 +132,8 @@ impl ShareMember {
 
     fn request(&self, epoch: i32) -> ShareGroupHeartbeatRequest {
         let text = |text: &String| StrBytes::from_string(text.clone());
-        // With the topics, Kafka repeats the assignment, whose response a cancelled call may have lost.
+        // Every heartbeat has the subscription, because Kafka then repeats the assignment. A
+        // cancelled call may have lost the response that had it.
         let subscription = Some(vec![TopicName(text(&self.topic))]);
         ShareGroupHeartbeatRequest::default()
             .with_group_id(GroupId(text(&self.group_id)))

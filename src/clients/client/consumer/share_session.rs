@@ -31,11 +31,14 @@ pub(crate) struct ShareSession {
     /// The epoch of the next request.
     epoch: i32,
     partitions: BTreeSet<SharePartition>,
-    /// The last offset and the type of each range, by its first offset.
+    /// The acknowledgements that are not sent yet. For each partition, it maps the first offset of
+    /// a range to its last offset and its type.
     acknowledgements: BTreeMap<SharePartition, BTreeMap<i64, (i64, Acknowledgement)>>,
 }
 
 impl ShareSession {
+    /// Queues an acknowledgement for the offsets `first..=last`. It is merged into an adjacent
+    /// earlier range of the same type.
     pub(crate) fn acknowledge(
         &mut self,
         partition: SharePartition,
@@ -88,6 +91,7 @@ impl ShareSession {
         request: ShareFetchRequest,
     ) -> ShareFetchRequest {
         let before = mem::replace(&mut self.partitions, partitions.clone());
+        // An entry without acknowledgements lists the partition, which adds it to the session.
         for added in partitions.difference(&before) {
             self.acknowledgements.entry(*added).or_default();
         }
@@ -98,6 +102,7 @@ impl ShareSession {
                 partitions: vec![*index],
             });
         let epoch = self.epoch;
+        // The epoch wraps to 1, since 0 would open a new session.
         self.epoch = epoch.checked_add(1).unwrap_or(1);
         ShareFetchRequest {
             share_session_epoch: epoch,
@@ -118,6 +123,7 @@ impl ShareSession {
         }
     }
 
+    /// Removes the queued acknowledgements, and returns them in the form of a request.
     fn take_topics(&mut self) -> Vec<AcknowledgeTopic> {
         let mut topics: Vec<AcknowledgeTopic> = Vec::new();
         for ((topic_id, partition_index), ranges) in mem::take(&mut self.acknowledgements) {

@@ -29,6 +29,7 @@ pub struct Subscriber {
     pub rebalance_time: Duration,
 }
 
+/// The membership in a group, and the state of its commits and rebalances.
 struct Group {
     member: GroupMember,
     /// `None` if offsets are not committed automatically.
@@ -78,7 +79,8 @@ impl Subscriber {
         });
     }
 
-    /// Waits until the consumer has records or is at its end, however long the cluster is away.
+    /// Waits until the consumer has records or is at its end, however long the cluster is
+    /// unreachable.
     pub async fn poll(&mut self) -> Result<(), ConsumerError> {
         let mut backoff = BACKOFF;
         loop {
@@ -94,6 +96,7 @@ impl Subscriber {
         }
     }
 
+    /// Does the work that the group needs, and then fetches once unless records are waiting.
     async fn step(&mut self) -> Result<Step, ConsumerError> {
         let cluster = &mut self.cluster;
         let consumer = &mut self.consumer;
@@ -152,14 +155,19 @@ impl Subscriber {
     }
 }
 
+/// The result of one round of `Subscriber::poll`.
 enum Step {
+    /// The consumer has records, or is at its end.
     Ready,
+    /// A fetch has ended or timed out, with or without records.
     Fetched,
+    /// The member has to join its group again.
     Rebalancing,
 }
 
 impl Group {
-    /// Does what the group needs. Returns whether the consumer has its partitions.
+    /// Sends a heartbeat, rebalances and commits, each if it is due. Returns false if the rebalance
+    /// must be tried again.
     async fn serve(
         &mut self,
         cluster: &mut Cluster,
@@ -224,8 +232,10 @@ impl Group {
         let current = consumer.consumed_offsets();
         for key in assigned {
             let offset = |offsets: &BTreeMap<_, NextOffset>| offsets.get(key).map(|it| it.offset);
-            // A partition that this member has read before goes on at its position, also after a lost
-            // session. Only a member that came further, or a reset of the offsets, moves it.
+            // A partition that this member has read before continues at the member's own position,
+            // even after a lost session. That holds if the committed offset lies between this
+            // member's last commit and its position. Any other offset comes from a member that has
+            // read further, or from a reset of the offsets, and takes precedence.
             let own = offset(&self.committed)..=former.get(key).map(|it| it.0.offset);
             let kept = former
                 .get(key)
@@ -247,7 +257,8 @@ impl Group {
         consumer: &Consumer,
     ) -> Result<(), ConsumerError> {
         let offsets = consumer.consumed_offsets();
-        // Before the take-over, a position may be behind the commit of another member.
+        // Do not commit until `take_over` has run: a position may be behind the offset that another
+        // member has committed.
         if self.auto_commit.is_some() && self.assigned.is_none() && !offsets.is_empty() {
             self.member.commit(cluster, &offsets).await?;
             self.committed = offsets;
@@ -255,6 +266,8 @@ impl Group {
         Ok(())
     }
 
+    /// Commits, and retries after temporary errors until the API timeout. A final failure is only
+    /// logged.
     async fn commit_with_retries(&mut self, cluster: &mut Cluster, consumer: &Consumer) {
         let mut retries = cluster.retries();
         while let Err(error) = self.commit(cluster, consumer).await {
@@ -271,7 +284,7 @@ impl Group {
     }
 }
 
-/// Shorter intervals would leave no time for fetches.
+/// The shortest interval of automatic commits. A shorter one would leave no time for fetches.
 const COMMIT_INTERVAL_MIN: Duration = Duration::from_millis(10);
 
 fn warn_of_failed_commit(error: &ConsumerError) {

@@ -73,7 +73,8 @@ impl Subscription {
         }
     }
 
-    /// The names for a coordinator. A topic that does not exist yet is among them.
+    /// The topic names to send to the coordinator. A topic that is subscribed by name is included
+    /// even if it does not exist yet.
     pub(crate) fn names<'a>(&'a self, existing: &'a Topics) -> Vec<&'a str> {
         match self {
             Self::Topic(name) => vec![name],

@@ -1,4 +1,5 @@
-//! Producer ids and transactions. Transactions use the requests of version 1, which all brokers serve.
+//! Producer ids and transactions. An identity is a producer id with its epoch. Transactions use the
+//! requests of `transaction.version` 1, which all brokers serve.
 
 use std::collections::BTreeSet;
 
@@ -21,7 +22,8 @@ const NEWEST_END_TXN: i16 = 4;
 /// Gets a producer id; `None` if the user may not have one.
 pub(crate) async fn new_identity(cluster: &mut Cluster) -> Result<Option<Identity>, ClientError> {
     match init_producer_id(cluster, None, i32::MAX).await {
-        // This user may write to no topic, and the error of the write names the topic.
+        // This user may not write to any topic. Continue without an id, since the error of the
+        // Produce request is more useful: it names the topic.
         Err(ClientError::Refused {
             code: ErrorCode::ClusterAuthorizationFailed,
             ..
@@ -30,6 +32,8 @@ pub(crate) async fn new_identity(cluster: &mut Cluster) -> Result<Option<Identit
     }
 }
 
+/// Sends InitProducerId. `id` is the transactional id, and `timeout_ms` the transaction timeout,
+/// which has no meaning without one.
 async fn init_producer_id(
     cluster: &mut Cluster,
     id: Option<&str>,
@@ -131,7 +135,9 @@ impl Transactions {
     }
 }
 
-/// Sends a request to the coordinator of a transactional id, or to any broker, until it succeeds.
+/// Sends a request to the coordinator of a transactional id, or to any broker, and retries after
+/// temporary errors. `newest` limits its version, and `error_code` extracts the error from a
+/// response.
 async fn call<R: Callable>(
     cluster: &mut Cluster,
     transactional_id: Option<&str>,
@@ -139,7 +145,8 @@ async fn call<R: Callable>(
     newest: i16,
     error_code: fn(&R::Response) -> i16,
 ) -> Result<R::Response, ClientError> {
-    // A broker without a block of ids, as after its start, has to ask the controller first.
+    // These errors pass by themselves. For example, a broker that has just started must first get a
+    // block of producer ids from the controller.
     let temporary = [
         ErrorCode::CoordinatorLoadInProgress,
         ErrorCode::CoordinatorNotAvailable,

@@ -40,11 +40,12 @@ pub struct Producer {
     metadata_expiry: Instant,
     connections: BTreeMap<i32, Connection>,
     transactions: Option<Transactions>,
-    /// The partition of the next record that no key places.
+    /// The partition for the next record that is not partitioned by its key.
     next_partition: usize,
-    /// The bytes that this partition has got since it was chosen.
+    /// The bytes appended to `next_partition` since it was chosen.
     sticky_bytes: u64,
     buffered_bytes: u64,
+    /// Whether a partition has as many complete batches as one round can send.
     has_full_partition: bool,
 }
 
@@ -102,6 +103,7 @@ impl Producer {
             .key
             .as_ref()
             .filter(|_| self.options.partitioner == Partitioner::ByKey);
+        // As in Java's partitioner, the mask clears the sign bit of the hash.
         let hash = key.map(|key| usize::try_from(murmur2(key) & 0x7fff_ffff).unwrap_or_default());
         let index = hash.unwrap_or(self.next_partition) % self.partitions.len();
         let queue = &mut self.partitions[index].queue;
@@ -111,7 +113,9 @@ impl Producer {
         if self.options.partitioner == Partitioner::RoundRobin {
             self.choose_partition(index + 1);
         } else if key.is_none() {
-            // A flush ends a batch early, so the bytes of several count together. They are upper bounds.
+            // The sticky partition changes when its batch is complete. A flush ends a batch early,
+            // so it also changes after the bytes of several batches. The limit is twice the batch
+            // size, since the counted sizes are upper bounds.
             self.sticky_bytes += size - HEADER_LEN as u64;
             if is_complete || self.sticky_bytes >= 2 * self.options.batch_bytes as u64 {
                 self.choose_random_partition();
@@ -125,7 +129,8 @@ impl Producer {
         self.has_full_partition || self.buffered_bytes >= self.options.buffer_bytes as u64
     }
 
-    /// Chooses the first partition with a leader from this one on.
+    /// Sets `next_partition` to the first partition with a leader, searching from `first` on and
+    /// wrapping around.
     fn choose_partition(&mut self, first: usize) {
         let count = self.partitions.len();
         let mut turn = (first..first + count).map(|it| it % count);
@@ -148,7 +153,7 @@ impl Producer {
         let is_first = self.partitions.is_empty();
         loop {
             let code = self.update_metadata(deadline).await?;
-            // The former partitions serve until a flush finds others.
+            // If the lookup has failed, the partitions that are already known stay in use.
             if !self.partitions.is_empty() {
                 if is_first && self.options.partitioner != Partitioner::RoundRobin {
                     self.choose_random_partition();
@@ -181,7 +186,8 @@ impl Producer {
         }
     }
 
-    /// Returns the error code of the topic, or that of the network if no broker has responded.
+    /// Refreshes the partitions and their leaders. Returns the error code of the topic, or
+    /// NETWORK_EXCEPTION if no broker has responded.
     async fn update_metadata(&mut self, deadline: Instant) -> Result<ErrorCode, ClientError> {
         let topics = [&*self.topic];
         let asked = self.cluster.metadata_with(Some(&topics), true);
@@ -195,7 +201,8 @@ impl Producer {
             return Ok(code);
         }
         self.topic_id = topic.topic_id;
-        // A topic that was created anew may have fewer partitions. Their batches expire.
+        // A recreated topic may have fewer partitions. A surplus partition with queued batches
+        // stays, without a leader, until these expire.
         while self.partitions.len() > topic.partitions.len().max(1)
             && self.partitions.pop_if(|it| it.queue.is_empty()).is_some()
         {}
@@ -255,6 +262,7 @@ impl Producer {
         }
     }
 
+    /// Fails all queued batches because the delivery timeout has passed.
     fn expire_batches(&mut self, failed: &mut Vec<FailedBatch>) {
         let topic = &self.topic;
         let ms = self.options.delivery_timeout.as_millis();
@@ -303,7 +311,9 @@ impl Producer {
         Ok(())
     }
 
-    /// Returns whether the next round needs a pause and current metadata.
+    /// Sends the next batches of all partitions to their leaders, and applies the responses.
+    /// Batches that are given up are added to `failed`. Returns whether the next round needs a
+    /// pause and fresh metadata.
     async fn send_round(
         &mut self,
         deadline: Instant,
@@ -326,7 +336,8 @@ impl Producer {
         let mut exchanges = Vec::new();
         for (leader, partitions) in by_leader {
             let connection = match self.connections.remove(&leader).map(Connection::into_open) {
-                // With acks=0, only the end of a connection shows that its broker no longer leads.
+                // With acks=0, a closed connection is the only sign that its broker no longer
+                // leads.
                 Some(None) if self.options.acks == 0 => {
                     must_wait = true;
                     continue;
@@ -386,7 +397,8 @@ impl Producer {
         Ok(must_wait)
     }
 
-    /// The n-th request has the n-th batch of each partition.
+    /// Builds the requests for one leader from the batches of each partition index. The n-th
+    /// request has the n-th batch of each partition.
     fn requests(&self, partitions: &[(i32, Vec<Bytes>)]) -> Vec<ProduceRequest> {
         let count = partitions
             .iter()
@@ -432,7 +444,8 @@ fn outcome_of(response: Option<&ProduceResponse>, index: i32) -> Option<Outcome>
     Some((code, found.error_message.as_ref().map(ToString::to_string)))
 }
 
-/// Returns `None` if a broker is unreachable or the time is over.
+/// Runs `work` until `deadline`. Returns `None` if a broker is unreachable or the deadline has
+/// passed.
 async fn until<T>(
     deadline: Instant,
     work: impl Future<Output = Result<T, ClientError>>,

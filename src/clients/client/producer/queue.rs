@@ -29,14 +29,16 @@ pub struct FailedBatch {
     pub message: Option<String>,
 }
 
+/// The batches of one partition that are not acknowledged yet, the oldest first.
 #[derive(Debug, Default)]
 pub(crate) struct Queue {
     batches: VecDeque<QueuedBatch>,
     /// `None` without idempotence, and until the producer has provided an id.
     pub(crate) identity: Option<Identity>,
     next_sequence: i32,
-    /// Whether a batch of this identity is stored. Before that, a broker accepts any sequence, so a
-    /// second batch could overtake a refused first one.
+    /// Whether the broker has stored a batch with this producer id. Until then it accepts any
+    /// sequence number, so a second batch could overtake a refused first one, and only one batch is
+    /// sent at a time.
     is_known: bool,
 }
 
@@ -101,7 +103,8 @@ impl Queue {
         !is_open(batch)
     }
 
-    /// The batches for the next requests, in order.
+    /// Returns the batches for the next requests, in order. A batch gets its sequence numbers and
+    /// is encoded when it is first returned.
     pub(crate) fn next_batches(
         &mut self,
         options: &ProducerOptions,
@@ -158,7 +161,8 @@ impl Queue {
                 continue;
             }
             if self.identity.is_some() && place > 0 {
-                // The batch before it explains the error.
+                // An earlier batch has failed, which explains this error. Retry without counting
+                // it.
                 place += 1;
                 continue;
             }
@@ -205,7 +209,8 @@ impl Queue {
                     self.batches = others;
                     self.number_from(0);
                 }
-                // The broker has refused all later batches for their gap.
+                // The broker has refused all later batches because of the gap in the sequence, so
+                // they can be renumbered from the sequence of the removed batch.
                 (
                     _,
                     Some(EncodedBatch {
@@ -242,6 +247,7 @@ impl Queue {
         self.number_from(0);
     }
 
+    /// Renumbers the queued batches from `sequence` on, by discarding their encoded form.
     fn number_from(&mut self, sequence: i32) {
         self.next_sequence = sequence;
         self.batches.iter_mut().for_each(|it| it.encoded = None);

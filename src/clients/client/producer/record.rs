@@ -25,13 +25,14 @@ impl NewRecord {
         let headers = self.headers.iter();
         let headers =
             headers.map(|(key, value)| sized(key.as_bytes()) + nullable(value.as_deref()));
+        // The final byte is for the number of headers.
         let fields = nullable(self.key.as_deref()) + nullable(self.value.as_deref()) + 1;
         let size = HEADER_LEN + RECORD_OVERHEAD_MAX + fields + headers.sum::<usize>();
         size as u64
     }
 }
 
-/// The size of bytes with their length.
+/// The encoded size of `bytes`, including the varint with their length.
 fn sized(bytes: &[u8]) -> usize {
     let length = i32::try_from(bytes.len()).unwrap_or(i32::MAX);
     varint::signed_len(length) + bytes.len()

@@ -49,7 +49,8 @@ impl GroupMember {
         }
     }
 
-    /// Waits for the other members.
+    /// Sends JoinGroup and SyncGroup, which wait for the other members. Returns the assigned
+    /// partitions, or `None` if the member must join again.
     pub(super) async fn join_and_sync(
         &mut self,
         cluster: &mut Cluster,
@@ -141,6 +142,7 @@ impl GroupMember {
         &mut self,
         cluster: &mut Cluster,
     ) -> Result<(), ConsumerError> {
+        // A static member does not leave, so that it keeps its partitions across a restart.
         if self.options.instance_id.is_some() {
             return Ok(());
         }

@@ -15,7 +15,8 @@ use crate::names::{string, topic_name};
 use barnabas_os::{clock, random};
 use barnabas_protocol::error::ErrorCode;
 
-/// The member epochs with which a heartbeat joins, leaves, and leaves for a while.
+/// The member epochs with which a heartbeat joins, leaves, and leaves temporarily as a static
+/// member.
 const JOIN: i32 = 0;
 const LEAVE: i32 = -1;
 const LEAVE_AS_STATIC_MEMBER: i32 = -2;

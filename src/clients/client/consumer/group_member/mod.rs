@@ -1,6 +1,8 @@
 //! A member of a consumer group: sends heartbeats, gets its partitions, and commits offsets. Each
 //! method makes one attempt; after a temporary error the caller repeats it.
 //!
+//! Requests are sent with `i16::MAX` as their version limit, which means the newest common version.
+//!
 //! - `classic`: JoinGroup, SyncGroup and Heartbeat.
 //! - `consumer_protocol`: ConsumerGroupHeartbeat (KIP-848).
 //! - `offsets`: OffsetFetch and OffsetCommit.
@@ -60,9 +62,11 @@ pub struct GroupMember {
     /// The generation or the member epoch; `None` outside the group.
     epoch: Option<i32>,
     must_rebalance: bool,
-    /// With the consumer protocol: the partitions that the coordinator wants, and those that are read.
+    /// With the consumer protocol: the partitions that the coordinator has assigned, by topic id.
     target: Vec<(Uuid, Vec<i32>)>,
+    /// The part of `target` that the member has taken over, and confirms in its heartbeats.
     owned: Vec<(Uuid, Vec<i32>)>,
+    /// The subscribed topics that existed at the last metadata check.
     topics: Topics,
     next_heartbeat: Instant,
     next_metadata_check: Instant,
@@ -85,6 +89,7 @@ impl GroupMember {
         }
     }
 
+    /// Whether the member subscribes to a topic by name, not by a pattern.
     pub(crate) fn names_its_topic(&self) -> bool {
         matches!(self.subscription, Subscription::Topic(_))
     }
@@ -94,16 +99,18 @@ impl GroupMember {
         self.epoch.map(|_| self.next_heartbeat)
     }
 
-    /// The time at which [`Self::must_rebalance`] has something to do.
+    /// The time at which the next heartbeat or metadata check is due. `must_rebalance` does both.
     pub(crate) fn next_duty(&self) -> Instant {
         self.next_heartbeat.min(self.next_metadata_check)
     }
 
+    /// Makes the next call of `must_rebalance` request the metadata again.
     pub(crate) fn expire_metadata(&mut self) {
         self.next_metadata_check = clock::now();
     }
 
-    /// Sends a heartbeat if one is due. A coordinator that is away is no error.
+    /// Sends a heartbeat if one is due. Temporary errors, such as an unreachable coordinator, are
+    /// ignored.
     pub(crate) async fn keep_alive(&mut self, cluster: &mut Cluster) -> Result<(), ConsumerError> {
         if self.next_heartbeat().is_none_or(|due| clock::now() < due) {
             return Ok(());
