@@ -27,14 +27,14 @@ pub enum Mode {
     Validate,
 }
 
-/// What has a coordinator.
+/// A group id or a transactional id, by which a coordinator is found.
 #[derive(Clone, Copy)]
 pub(crate) enum Key<'a> {
     Group(&'a str),
     Transaction(&'a str),
 }
 
-/// Finds the error code in a response that decides about a repetition.
+/// Extracts from a response the error code that decides whether the request is repeated.
 pub(crate) type CodeOf<Response> = fn(&Response) -> i16;
 
 impl<T: Transport> Admin<T> {
@@ -75,13 +75,14 @@ impl<T: Transport> Admin<T> {
         retries.filter(|_| self.attempts == Attempts::Repeated)
     }
 
-    /// The time limit in a request. It is shorter than that of the client, which so gets the reason.
+    /// The timeout to put into a request. It is 10 % shorter than the client's own, so that the
+    /// node's error arrives before the client gives up.
     pub(crate) fn timeout_ms(&self) -> i32 {
         let limit = self.transport.request_timeout_ms();
         limit - limit / 10
     }
 
-    /// Sends a request whose errors are all final.
+    /// Sends a request that is repeated only if its node is unreachable, never for an error code.
     pub(crate) async fn ask<R: Callable>(
         &mut self,
         target: Target,
@@ -101,7 +102,8 @@ impl<T: Transport> Admin<T> {
             .await
     }
 
-    /// Sends a request in a version of at most `newest`.
+    /// Sends a request in a version of at most `newest` (`i16::MAX` for no limit), and repeats it
+    /// after the errors that are temporary for `role`.
     pub(crate) async fn call_as<R: Callable>(
         &mut self,
         role: Role,
@@ -153,8 +155,9 @@ impl<T: Transport> Admin<T> {
         }
     }
 
-    /// Returns the response of each broker as a coordinator. Starts anew after a temporary error,
-    /// since the other brokers may take over the work of that one.
+    /// Sends a request to every broker in its role as a coordinator, and returns the responses with
+    /// the broker ids. After a temporary error it starts over with all brokers, since the others
+    /// may have taken over the work of the failed one.
     pub(crate) async fn call_all<R: Callable>(
         &mut self,
         request: &R,
@@ -222,7 +225,8 @@ impl Admin<Connection> {
     }
 }
 
-/// Takes the error code of a response, or the reason why there is no response.
+/// Whether a failure is temporary, so that the request should be repeated. `sent` is the error code
+/// of the response, or the reason why there is no response.
 fn may_pass(role: Role, sent: Result<i16, &ClientError>) -> bool {
     match sent {
         Ok(code) => ErrorCode::check(code).is_err_and(|code| role.is_temporary(code)),

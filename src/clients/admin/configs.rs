@@ -22,7 +22,7 @@ pub use barnabas_metadata::image::configs::{Resource, ResourceType};
 const SET: i8 = 0;
 const DELETE: i8 = 1;
 
-/// The options that a description has.
+/// Selects the options that a description includes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Keys<'a> {
     All,
@@ -39,7 +39,7 @@ pub struct Entry {
     pub source: Option<ConfigSource>,
     pub is_sensitive: bool,
     pub is_read_only: bool,
-    /// The values that apply in this order.
+    /// The values of this option from all its sources, in the order of precedence.
     pub synonyms: Vec<Self>,
 }
 
@@ -68,7 +68,8 @@ impl<T: Transport> Admin<T> {
         Ok(listed.collect())
     }
 
-    /// The options of each resource. Only brokers and their loggers take a request each.
+    /// The options of each resource. A broker and its loggers need a request to that broker;
+    /// adjacent other resources share one request.
     pub async fn describe_configs(
         &mut self,
         resources: &[Resource],
@@ -172,7 +173,8 @@ pub fn own_values(resource: &Resource, entries: Vec<Entry>) -> OptionValues {
         .collect()
 }
 
-/// Only a broker itself handles requests about its options and its loggers.
+/// The node that must get a request about a resource. Only a broker itself handles requests about
+/// its options and its loggers.
 fn owner(resource: &Resource) -> Target {
     let is_of_broker = matches!(
         resource.kind,

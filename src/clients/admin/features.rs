@@ -40,7 +40,8 @@ impl<T: Transport> Admin<T> {
         self.request_versions(node, api_versions_request()).await
     }
 
-    /// The same with a field that only a node of Barnabas returns.
+    /// Like `versions`, but also finds out whether the node is Barnabas, with a tagged field that
+    /// only Barnabas returns.
     pub async fn identify(&mut self, node: Target) -> Result<Versions, ClientError> {
         let request =
             api_versions_request().with_unknown_tagged_field(tags::HAS_QUORUM, Default::default());

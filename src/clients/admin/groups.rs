@@ -108,7 +108,7 @@ impl<T: Transport> Admin<T> {
         Ok(groups.into_values().collect())
     }
 
-    /// The groups that one broker coordinates, and whether these are all.
+    /// The groups that one broker coordinates, with an error if the list may be incomplete.
     pub async fn list_groups_at(
         &mut self,
         broker: Target,

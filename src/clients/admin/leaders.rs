@@ -13,9 +13,10 @@ use barnabas_client::{Callable, ClientError, Target};
 use barnabas_protocol::error::{ErrorCode, Refusal};
 
 impl<T: Transport> Admin<T> {
-    /// Sends one request for its partitions to each leader, or for all partitions to `replica`.
-    /// Waits while a partition has no leader, or one that is unreachable. A partition that does not
-    /// exist fails at once.
+    /// Sends each leader one request for its partitions, or sends all partitions to `replica`.
+    /// `request` builds the request for some partitions, and `results_of` extracts their results
+    /// from a response. Retries while a partition has no leader or an unreachable one. A partition
+    /// that does not exist fails at once.
     pub(crate) async fn call_leaders<R: Callable, V>(
         &mut self,
         partitions: &[Partition],

@@ -48,6 +48,7 @@ pub(crate) fn first_error(mut codes: impl Iterator<Item = i16>) -> i16 {
     codes.find(|code| *code != 0).unwrap_or(0)
 }
 
+/// The error for something that was requested but is missing from the response.
 pub(crate) fn omitted() -> Refusal {
     Refusal::new(ErrorCode::UnknownServerError, "The response omits it.")
 }
@@ -57,7 +58,8 @@ pub(crate) fn only<T>(results: Vec<T>) -> Result<T, ClientError> {
     results.into_iter().next().ok_or_else(|| refused(omitted()))
 }
 
-/// The outcome for each key. Responses list their results in any order.
+/// Returns the outcome for each of `keys` in their order, since a response may list its results in
+/// any order. A key without a result gets an error.
 pub(crate) fn in_order<K: Eq + Hash, T: Clone>(
     keys: impl Iterator<Item = K>,
     results: impl Iterator<Item = (K, Outcome<T>)>,

@@ -89,6 +89,7 @@ impl<T: Transport> Admin<T> {
         let was_voter = self.is_voter(id, directory).await?;
         let called = self.call(Target::Controller, &request, |it| it.error_code);
         let response = called.await?;
+        // A repeated request is refused although its first attempt has succeeded; see `is_voter`.
         if response.error_code == ErrorCode::DuplicateVoter.code()
             && was_voter == Some(false)
             && self.is_voter(id, directory).await? == Some(true)
@@ -106,6 +107,7 @@ impl<T: Transport> Admin<T> {
         let was_voter = self.is_voter(id, directory).await?;
         let called = self.call(Target::Controller, &request, |it| it.error_code);
         let response = called.await?;
+        // A repeated request is refused although its first attempt has succeeded; see `is_voter`.
         if response.error_code == ErrorCode::VoterNotFound.code()
             && was_voter == Some(true)
             && self.is_voter(id, directory).await? == Some(false)
@@ -128,7 +130,7 @@ impl<T: Transport> Admin<T> {
                     .iter()
                     .any(|it| (it.id, it.directory) == (id, directory)),
             )),
-            // The change would only wait as long again.
+            // Without a controller, the change itself would only wait just as long and fail.
             Err(refusal) if is_outage(refusal.code) => Err(refused(refusal)),
             Err(_) => Ok(None),
         }

@@ -57,8 +57,9 @@ impl<T: Transport> Admin<T> {
         Ok(Ok(resets.collect()))
     }
 
-    /// Asks for an end only where no record is new enough. A new leader with too few replicas in sync
-    /// does not know its end, but can answer the other questions.
+    /// Plans a reset to the offsets of a ListOffsets `timestamp`. The end offset is requested only
+    /// for partitions without a record that is new enough, because a new leader with too few
+    /// in-sync replicas cannot report its end, although it can report the other offsets.
     async fn plan_at(
         &mut self,
         partitions: &[Partition],

@@ -25,10 +25,10 @@ pub(crate) enum Role {
 }
 
 impl Role {
-    /// Whether another node may have the result, or the same one later.
+    /// Whether the request may succeed after this error, later or on another node.
     pub(crate) fn is_temporary(self, code: ErrorCode) -> bool {
         let codes: &[ErrorCode] = match self {
-            // After a timeout a controller may have made the change, so that is final.
+            // A timeout is not retried, because the controller may have made the change.
             Self::Controller => &[ErrorCode::NotController, ErrorCode::NotLeaderOrFollower],
             Self::Coordinator => &[
                 ErrorCode::NotCoordinator,

@@ -86,6 +86,8 @@ pub enum OverQuota {
 }
 
 impl OverQuota {
+    /// The newest version of a request to use. `with_delay` is the version of that API which makes
+    /// the controller delay the client instead of refusing.
     fn newest_version(self, with_delay: i16) -> i16 {
         match self {
             Self::Refuse => i16::MAX,
@@ -212,7 +214,7 @@ impl<T: Transport> Admin<T> {
         Ok(in_order(request.topic_names.into_iter().map(Some), results))
     }
 
-    /// Spares a later topic of the same name.
+    /// Deletes a topic by its id, so that a later topic of the same name is not affected.
     pub async fn delete_topic_by_id(&mut self, id: Uuid) -> Result<(), ClientError> {
         let state = DeleteTopicState::default()
             .with_name(None)

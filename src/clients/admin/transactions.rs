@@ -179,7 +179,8 @@ impl<T: Transport> Admin<T> {
     }
 }
 
-/// A temporary error that has outlasted the time limit keeps its own message.
+/// Turns the error code of a transaction coordinator into an error with the wording of Java's
+/// client. A temporary error that has outlasted the time limit keeps its own message.
 fn check_coordinator(code: i16, api: &str, id: &str, reason: &str) -> Result<(), ClientError> {
     let message = format!("{api} request for transactionalId `{id}` failed {reason}");
     let is_final = ErrorCode::check(code).is_err_and(|it| !Role::Coordinator.is_temporary(it));

@@ -1,5 +1,5 @@
-//! The ways to the nodes of a cluster: sockets to all of them, or one connection to one. The crate
-//! `server` has the way within the process of a broker.
+//! The transports that carry requests to the nodes of a cluster: connections to all of them, or one
+//! connection to one. The crate `server` has a third, within the process of a broker.
 
 use futures_util::future::BoxFuture;
 use kafka_protocol::messages::metadata_request::MetadataRequestTopic;
@@ -11,7 +11,7 @@ use barnabas_client::{Callable, ClientError, Cluster, Connection, EndpointType, 
 /// The default of `request.timeout.ms`.
 const REQUEST_TIMEOUT_MS: i32 = 30_000;
 
-/// A request on its way.
+/// The future of a request, which yields its response.
 pub type Sent<'a, T> = BoxFuture<'a, Result<T, ClientError>>;
 
 /// A broker or a controller.

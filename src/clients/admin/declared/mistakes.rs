@@ -2,9 +2,9 @@
 
 use std::collections::BTreeSet;
 
-/// Further mistakes mostly repeat the first ones.
+/// The most mistakes that are reported. Further ones mostly repeat the first.
 const MISTAKES_MAX: usize = 50;
-/// A message may quote a value of any length.
+/// The length at which a message is cut, since it may quote a value of any length.
 const MESSAGE_CHARS_MAX: usize = 400;
 
 /// The first mistakes in the order of their lines. Aliases repeat a mistake, which is listed once.

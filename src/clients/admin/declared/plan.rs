@@ -57,7 +57,8 @@ pub struct NewValue<T> {
 pub enum StoredPassword {
     Missing,
     Different,
-    /// No response contains what a comparison needs.
+    /// The user has a password, but it cannot be compared, since no API returns the stored
+    /// credential.
     Unknown,
 }
 
@@ -130,7 +131,8 @@ impl Plan {
         }
     }
 
-    /// Returns the declared options that differ, and keeps those that are not declared.
+    /// Returns the declared options that differ from the existing ones. Existing options that are
+    /// not declared stay, and are noted in `kept` under the name `subject`.
     fn new_values(
         &mut self,
         owner: Owner,
@@ -203,7 +205,8 @@ impl Plan {
     fn compare_acls(&mut self, users: &[Arc<User>], state: &ClusterState) {
         let declared = users.iter().flat_map(|user| &user.acls);
         let mut missing = Vec::from_iter(declared.filter(|(acl, _)| !state.acls.contains(acl)));
-        // Many ACLs take several requests, and no Allow may be in force without its exceptions.
+        // Denials come first. Many ACLs take several requests, and no Allow may be in force without
+        // its exceptions.
         missing.sort_by_key(|(acl, line)| (acl.permission, **line));
         self.changes
             .extend(missing.into_iter().map(|(acl, line)| Change::CreateAcl {
@@ -221,6 +224,7 @@ impl Plan {
         }
     }
 
+    /// Notes a difference that the plan leaves as it is.
     fn keep(&mut self, difference: &str) {
         self.kept.push(printable(difference));
     }

@@ -14,6 +14,7 @@ pub(super) const CHARS_MAX: usize = 64 << 10;
 #[derive(Default)]
 pub(super) struct ReadAhead(Cell<usize>);
 
+/// The part of a line that a character belongs to. Only `Content` counts against the limit.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Place {
     Indentation,

@@ -27,7 +27,7 @@ pub struct Failure {
 }
 
 impl Failure {
-    /// Whether another client has been quicker, so that the plan is outdated.
+    /// Whether another client has changed the topic meanwhile, so that the plan is outdated.
     pub fn is_conflict(&self) -> bool {
         let codes = [
             ErrorCode::TopicAlreadyExists,
@@ -75,7 +75,8 @@ pub async fn send_changes(
     let mut failures = Vec::new();
     let mut final_refusal: Option<Refusal> = None;
     while let Some(batch) = batches.pop() {
-        // After a request without a response, the others would only wait as long, or break the order.
+        // After a request without a response, the remaining batches fail without being sent. They
+        // would only wait just as long, or be applied out of order.
         let sent = match &final_refusal {
             None => Box::pin(send_batch(admin, batch, mode)).await,
             Some(refusal) => Err(refusal.clone()),
@@ -92,7 +93,8 @@ pub async fn send_changes(
             batches.extend([second, first]);
             continue;
         }
-        // The first requests have the denials, without which the later ones would allow too much.
+        // A failed ACL stops the remaining requests. The first requests have the denials, without
+        // which the later ones would allow too much.
         if Api::of(batch[0]) == Api::CreateAcls {
             final_refusal = outcomes.iter().find_map(|it| it.clone().err());
         }
@@ -217,7 +219,8 @@ async fn send_batch(
     })?
 }
 
-/// A plan sets only declared passwords, so the result is never `None`.
+/// Derives the salted SCRAM credentials. A plan sets only declared passwords, so the result is
+/// never `None`.
 fn salt(passwords: &[(Arc<User>, Mechanism)]) -> Option<Vec<CredentialChange>> {
     let changes = passwords.iter().map(|(user, mechanism)| {
         let password = user.password.as_ref()?.reveal();

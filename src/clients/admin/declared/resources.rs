@@ -15,7 +15,8 @@ use barnabas_schemas::schema::Format;
 use barnabas_security::acl::Acl;
 use barnabas_security::scram::Mechanism;
 
-/// A controller writes at most 10,000 records for a new topic, including those of its options.
+/// The most partitions of a declared topic. A controller writes at most 10,000 records for a new
+/// topic, including those of its options.
 pub(super) const PARTITIONS_MAX: usize = 9_900;
 pub(super) const REPLICAS_MAX: usize = i16::MAX as usize;
 
@@ -33,7 +34,7 @@ pub struct Resources {
     pub groups: Vec<Arc<Group>>,
     pub users: Vec<Arc<User>>,
     pub quotas: Vec<Arc<Quota>>,
-    /// Each refers only to earlier ones.
+    /// Each subject refers only to subjects before it.
     pub schemas: Vec<Subject>,
 }
 
@@ -45,8 +46,10 @@ pub struct Subject {
     pub(crate) format: Format,
     /// The source and the text of each schema; the oldest is first.
     pub(crate) versions: Vec<(String, String)>,
-    /// The name and the subject of each.
+    /// For each reference, the name by which the schema imports it, and the subject that it refers
+    /// to.
     pub(crate) references: Vec<(String, String)>,
+    /// The compatibility level, if the file sets one.
     pub(crate) level: Option<Level>,
 }
 
@@ -160,7 +163,7 @@ pub(super) fn check_replicas(replicas: usize, node: &BrokerConfig) -> Result<(),
     Ok(())
 }
 
-/// What has options.
+/// The kind of resource that an option belongs to.
 #[derive(Clone, Copy)]
 pub(super) enum Owner {
     Topic,

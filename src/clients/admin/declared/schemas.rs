@@ -10,8 +10,10 @@ use super::resources::{Resources, Subject};
 use barnabas_schemas::json::Json;
 use barnabas_schemas::level::Level;
 
+/// The future of an HTTP call: the status and the body of the response, or why there is none.
 type Called<'a> = Pin<Box<dyn Future<Output = Result<(u16, String), String>> + Send + 'a>>;
 
+/// Sends HTTP requests to a schema registry.
 pub trait RegistryApi: Sync {
     /// Returns the status and the body, or why there is no response.
     fn call(&self, method: &'static str, target: String, body: String) -> Called<'_>;
@@ -34,10 +36,14 @@ impl Outcome {
 }
 
 enum Failure {
+    /// The registry has rejected this subject. The other subjects are still tried.
     Refused(String),
+    /// The registry cannot be used, so the remaining subjects are not tried.
     Unavailable(String),
 }
 
+/// Registers the declared schemas that the registry lacks, and sets their compatibility levels. A
+/// dry run only reports what it would change.
 pub async fn apply(api: &dyn RegistryApi, resources: &Resources, is_dry_run: bool) -> Outcome {
     let mut run = Run {
         api,
@@ -66,6 +72,7 @@ pub async fn apply(api: &dyn RegistryApi, resources: &Resources, is_dry_run: boo
     run.outcome
 }
 
+/// The state of one call of `apply`.
 struct Run<'a> {
     api: &'a dyn RegistryApi,
     is_dry_run: bool,
@@ -75,7 +82,8 @@ struct Run<'a> {
 }
 
 impl<'a> Run<'a> {
-    /// Returns `None` for what does not exist.
+    /// Calls the registry, and returns the JSON of its response. Returns `None` if the registry
+    /// reports that the subject or schema does not exist.
     async fn call(
         &self,
         method: &'static str,
@@ -105,6 +113,8 @@ impl<'a> Run<'a> {
         }
     }
 
+    /// Brings one subject up to date: first its compatibility level, then each missing version in
+    /// order.
     async fn subject(&mut self, subject: &'a Subject) -> Result<(), Failure> {
         let path = utf8_percent_encode(&subject.name, NON_ALPHANUMERIC).to_string();
         let changes_before = self.outcome.changes.len();
@@ -146,7 +156,9 @@ impl<'a> Run<'a> {
         Ok(())
     }
 
-    /// Asks whether a schema is valid. The verdict on its compatibility holds only for the subject as it is.
+    /// Asks the registry, in a dry run, whether it would accept a schema. An incompatibility counts
+    /// only for the first change of a subject, because the registry compares with its present
+    /// state, which lacks the earlier changes of the dry run.
     async fn test(&self, path: &str, body: &Json, is_first_change: bool) -> Result<(), Failure> {
         let target = format!("/compatibility/subjects/{path}/versions?verbose={is_first_change}");
         let verdict = self.call("POST", target, body).await?.unwrap_or_default();
@@ -162,11 +174,13 @@ impl<'a> Run<'a> {
         )))
     }
 
-    /// Returns `None` in a dry run that has left out a referenced schema.
+    /// The references of a subject with their versions, as the registry expects them. Returns
+    /// `None` in a dry run that has not registered a referenced schema.
     fn references(&self, subject: &Subject) -> Result<Option<Json>, Failure> {
         let mut references = Vec::new();
         for (name, target) in &subject.references {
-            // A subject outside the file is taken in its latest version.
+            // A subject that is not in the file is referenced with the version -1, which means the
+            // latest.
             let version = match self
                 .versions
                 .get(target.as_str())

@@ -17,7 +17,8 @@ pub struct ClusterState {
     pub topics: HashMap<String, ExistingTopic>,
     /// The options that are set for each group.
     pub groups: HashMap<String, OptionValues>,
-    /// The credentials by user and number of the mechanism. Only nodes can read their records.
+    /// The SCRAM credentials by user and mechanism code. The record is `None` if the state was read
+    /// through the admin API, since only a node can read it.
     pub credentials: HashMap<(String, i8), Option<UserScramCredentialRecord>>,
     pub acls: BTreeSet<Acl>,
     pub quotas: BTreeMap<QuotaEntity, BTreeMap<String, f64>>,
@@ -25,7 +26,7 @@ pub struct ClusterState {
 
 pub struct ExistingTopic {
     pub partitions: usize,
-    /// Those of the first partition, which new partitions get too.
+    /// The number of replicas of the first partition, which new partitions get too.
     pub replicas: usize,
     /// The options that are set for the topic itself.
     pub options: OptionValues,

@@ -18,7 +18,8 @@ const DEPTH_MAX: usize = 32;
 const NODES_MAX: usize = 300_000;
 /// The same for the bytes of their texts.
 const TEXT_BYTES_MAX: usize = 8 << 20;
-/// A bracket after this marker begins no key, so the parser does not read a file of JSON ahead.
+/// The document marker that is put before JSON. A bracket after it cannot begin a key, so the
+/// parser does not read the whole file ahead.
 const JSON_PREFIX: &str = "--- ";
 
 /// A value with the line on which it begins.
@@ -91,12 +92,15 @@ fn is_json(text: &str) -> bool {
     text.starts_with('{')
 }
 
+/// Builds the tree from the events of the YAML parser.
 struct Reader<'a, T: Input> {
     text: &'a str,
     parser: Parser<'a, T>,
     read_ahead: &'a ReadAhead,
     has_ended: bool,
+    /// The completed nodes that have an anchor, by the parser's number for it.
     anchors: HashMap<usize, Rc<Node>>,
+    /// The size of all that was read so far.
     size: Size,
     mistakes: &'a mut Mistakes,
 }
@@ -186,7 +190,9 @@ impl<'a, T: Input> Reader<'a, T> {
         Ok((event, span.start.line()))
     }
 
-    /// The parser has found the end of its text at the limit, and returns the events before it.
+    /// Builds the error for an exceeded read-ahead limit. The parser takes the limit for the end of
+    /// its text, and returns the events that it has queued, beginning with `first`. If these are
+    /// nested too deeply, that is reported as the cause.
     fn explain_early_end(
         &mut self,
         first: Result<(Event<'a>, Span), ScanError>,
@@ -215,6 +221,7 @@ impl<'a, T: Input> Reader<'a, T> {
         Fatal::new(line, message)
     }
 
+    /// Resolves an alias, and counts the node that it refers to against the limits again.
     fn alias(&mut self, anchor: usize, line: usize, depth: usize) -> Result<Rc<Node>, Fatal> {
         let node = self.anchors.get(&anchor).cloned();
         let node =
@@ -265,6 +272,7 @@ impl<'a, T: Input> Reader<'a, T> {
         entries
     }
 
+    /// The entries that the value of a merge key `<<` adds.
     fn merged_entries(&mut self, line: usize, node: &Rc<Node>) -> Vec<Entry> {
         let sources = match &node.value {
             Value::List(items) => items,
@@ -308,7 +316,8 @@ fn too_deep() -> String {
     format!("the values are nested more than {DEPTH_MAX} levels deep")
 }
 
-/// A tag such as `!vault` or `!!binary` would be ignored, and its value taken for something else.
+/// Refuses all tags but the basic ones of YAML. A tag such as `!vault` or `!!binary` would be
+/// ignored, and its value taken for something else.
 fn check_tag(tag: Option<&Tag>, line: usize) -> Result<(), Fatal> {
     const HARMLESS: [&str; 6] = ["str", "int", "float", "bool", "map", "seq"];
     if tag.is_none_or(|it| it.is_yaml_core_schema() && HARMLESS.contains(&it.suffix.as_str())) {
@@ -325,7 +334,9 @@ fn syntax_error(error: &ScanError, text: &str) -> Fatal {
     if line == 1 && is_json(text) {
         column = column.saturating_sub(JSON_PREFIX.len());
     }
-    // The parser notices wrong white space a line later, or names the value before a tab.
+    // The parser reports wrong white space one line late, so the reported line and the one before
+    // it are searched. For a tab it names the value before the tab, so the search continues to the
+    // end.
     let count = if error.info().contains("a tab") {
         usize::MAX
     } else {

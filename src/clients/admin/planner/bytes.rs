@@ -1,5 +1,7 @@
 //! Evens out bytes without disturbing the number of replicas: each step swaps a large replica of a
 //! full broker for a small one of an empty broker, or moves a replica that a broker has to spare.
+//!
+//! The gap is the difference in bytes between the two brokers. The ideal step transfers half of it.
 
 use crate::planner::pairs::{Pairs, scattered};
 use crate::planner::placement::{Move, Placement};
@@ -27,6 +29,7 @@ struct Step {
     back: Option<Move>,
 }
 
+/// Takes steps until no two brokers differ by more than the tolerance, or no step helps.
 pub(super) fn even_out(placement: &mut Placement) {
     let mut movable = placement.movable_by_size();
     let mut pairs = Pairs::new(movable.len());
@@ -57,6 +60,7 @@ pub(super) fn even_out(placement: &mut Placement) {
     }
 }
 
+/// Applies a move, and keeps the lists in `movable` sorted by size.
 fn apply(placement: &mut Placement, movable: &mut [Vec<usize>], step: Move) {
     placement.apply(step);
     let key = |partition: usize| (placement.partitions[partition].bytes, partition);
@@ -72,6 +76,7 @@ fn apply(placement: &mut Placement, movable: &mut [Vec<usize>], step: Move) {
 /// The search for a step between two brokers.
 struct Search<'a> {
     placement: &'a Placement,
+    /// The partitions that each broker can give away, sorted by size.
     movable: &'a [Vec<usize>],
     from: usize,
     to: usize,
@@ -88,7 +93,8 @@ impl Search<'_> {
         } = *self;
         let given = &self.movable[from];
         let (below, above) = self.around(given, self.gap() / 2);
-        // The partitions of the ideal size may all be barred, or lack a partner.
+        // The partitions near the ideal size may all be unable to move or lack a partner to swap
+        // with, so a sample of the other sizes is tried too.
         let sample = scattered(given.len(), 0).take(2 * NEIGHBOURS);
         let sample = sample
             .map(|at| &given[at])
@@ -181,13 +187,16 @@ impl Search<'_> {
         )
     }
 
-    /// A positive number if the step is worth its copies.
+    /// Rates a step: 0 if it is not worth its copies, and otherwise higher the more it narrows the
+    /// gap and the fewer copies it adds to the plan.
     fn merit(&self, step: Step) -> i64 {
         let bytes = |it: Move| self.placement.partitions[it.partition].bytes;
         let there = bytes(step.there);
         let back = step.back.map_or(0, bytes);
+        // A step that transfers more than half of the gap overshoots, and gains less.
         let gain = (there - back).min(self.gap() - (there - back));
-        // A difference that one huge partition causes is no reason to shuffle all the tiny ones.
+        // The gain must reach a quarter of the gap per replica of the fuller broker. A gap that one
+        // huge partition causes is no reason to shuffle all the tiny ones.
         let replicas = i64::try_from(self.placement.brokers[self.from].replicas).unwrap_or(1);
         let worth = gain - (there + back) / COPIED_PER_GAIN;
         if worth <= 0 || gain < self.gap() / (4 * replicas) {

@@ -11,6 +11,7 @@ const CANDIDATES: usize = 24;
 /// The number of partitions after which a step settles for fewer candidates.
 const SEARCHED: usize = 200;
 
+/// Moves replicas until the brokers differ by at most one, or no move is allowed.
 pub(super) fn even_out(placement: &mut Placement) {
     let mut movable = placement.movable_by_size();
     let mut pairs = Pairs::new(movable.len());

@@ -1,7 +1,8 @@
 //! Evens out the preferred leaders by changing the order of replicas, which copies nothing.
 //!
-//! A broker hands a partition to another of its replicas. If all of these have enough, they pass
-//! one on in turn. The result is as even as the placement allows.
+//! A broker that leads too many partitions hands one over to a follower of that partition. If all
+//! its followers lead enough, one of them hands over another partition in turn, which forms a path
+//! of brokers. The result is as even as the placement allows.
 
 use std::cmp::Reverse;
 use std::collections::VecDeque;
@@ -16,7 +17,8 @@ const CANDIDATES: usize = 16;
 pub(super) fn even_out(placement: &Placement, assignment: &mut [Vec<usize>]) {
     let mut leaders = Leaders::new(placement, assignment);
     let brokers = 0..placement.brokers.len();
-    // A broker without a path gets none later: only brokers that it cannot reach get fewer.
+    // A broker without a path never gets one later, because only brokers that it cannot reach lose
+    // partitions.
     let mut exhausted = vec![false; brokers.len()];
     loop {
         let sources = brokers.clone().filter(|it| !exhausted[*it]);
@@ -37,11 +39,14 @@ pub(super) fn even_out(placement: &Placement, assignment: &mut [Vec<usize>]) {
     }
 }
 
+/// The preferred leaders while they are evened out. Brokers are positions in `placement.brokers`.
 struct Leaders<'a> {
     placement: &'a Placement,
     /// The leader of each partition.
     chosen: Vec<usize>,
+    /// The number of partitions that each broker leads.
     counts: Vec<usize>,
+    /// The same for each topic.
     of_topics: TopicCounts,
     /// For each leader and follower, their common partitions. The lists may contain partitions that
     /// have another leader by now; `shared_counts` does not count these.
@@ -114,6 +119,7 @@ impl<'a> Leaders<'a> {
         self.appoint(partition, to);
     }
 
+    /// Makes `leader` the leader of a partition, and adds it to all counts.
     fn appoint(&mut self, partition: usize, leader: usize) {
         let replicas = &self.placement.partitions[partition];
         self.chosen[partition] = leader;

@@ -98,14 +98,16 @@ impl Partition {
         !self.adding.is_empty() || !self.removing.is_empty()
     }
 
-    /// Whether the partition has these replicas for good, and is led by the first.
+    /// Whether the partition has exactly these replicas, has no running reassignment, and is led by
+    /// the first.
     pub fn is_settled_on(&self, replicas: &[i32]) -> bool {
         self.replicas == replicas && !self.is_moving() && replicas.first() == Some(&self.leader)
     }
 }
 
 impl Goal {
-    /// Whether replicas move that could stay where they are.
+    /// Whether the plan may move any replica to even out the cluster. With a drain or a new
+    /// replication factor, it places only the replicas that these require.
     pub(crate) fn moves_any_replica(&self) -> bool {
         self.drain.is_empty() && self.replication_factor.is_none()
     }

@@ -18,7 +18,8 @@ impl Pairs {
         }
     }
 
-    /// The fullest broker that has a target, and its emptiest target.
+    /// Returns the fullest broker that still has a target, and its emptiest target. `load` ranks
+    /// the brokers, and `is_uneven(from, to)` says whether a pair differs enough for a step.
     pub(super) fn next<L: Ord>(
         &mut self,
         load: impl Fn(usize) -> L,
@@ -46,10 +47,11 @@ impl Pairs {
     }
 }
 
-/// Each position of a list once. The first ones are a sample of the whole list, and differ from
-/// seed to seed, so a step need not look at all partitions of a broker.
+/// Yields each index below `len` once, in a scattered order. The first indexes are a sample of the
+/// whole list and depend on `seed`, so a step need not look at all partitions of a broker.
 pub(super) fn scattered(len: usize, seed: usize) -> impl Iterator<Item = usize> {
     const PRIME: usize = 2_654_435_761;
+    // A prime has no common factor with `len`, so this stride reaches every index.
     let stride = PRIME % len.max(1);
     let first = seed.wrapping_mul(PRIME) / 64;
     (0..len).map(move |at| (first + at * stride) % len)

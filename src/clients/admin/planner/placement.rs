@@ -1,6 +1,7 @@
 //! Where the replicas are while a plan is made, and which moves are allowed.
 //!
-//! Brokers, racks, topics and partitions are positions in lists. Only usable brokers have one.
+//! Brokers, racks, topics and partitions are identified by their positions in lists. Only usable
+//! brokers, which are up and not being drained, have a position.
 
 use std::collections::BTreeMap;
 
@@ -15,10 +16,12 @@ pub(super) struct Placement {
     of_topics: TopicCounts,
     /// The number of replicas of each topic that one broker should have at most.
     topic_limits: Vec<usize>,
+    /// Whether existing replicas may move, and not only those that the plan adds.
     moves_any_replica: bool,
     steps: usize,
 }
 
+/// A usable broker, with the number and the bytes of the replicas that the plan gives it so far.
 pub(super) struct Load {
     pub(super) id: i32,
     pub(super) rack: usize,
@@ -26,12 +29,15 @@ pub(super) struct Load {
     pub(super) bytes: i64,
 }
 
+/// The replicas of one partition.
 pub(super) struct Replicas {
     pub(super) topic: usize,
     pub(super) bytes: i64,
+    /// The replication factor that the partition must reach.
     pub(super) factor: usize,
     /// The replicas before the plan; `None` for one on a broker that is not usable.
     pub(super) before: Vec<Option<usize>>,
+    /// The brokers that have a replica in the plan so far, in no particular order.
     pub(super) brokers: Vec<usize>,
 }
 
@@ -84,7 +90,7 @@ impl TopicCounts {
         self.counts[topic * self.brokers + broker] -= 1;
     }
 
-    /// How many more the broker `from` has than the broker `to`.
+    /// How much higher the count of `topic` is on the broker `from` than on the broker `to`.
     pub(super) fn lead(&self, topic: usize, from: usize, to: usize) -> i64 {
         let row = topic * self.brokers;
         i64::from(self.counts[row + from]) - i64::from(self.counts[row + to])
@@ -173,6 +179,7 @@ impl Placement {
         self.moves_any_replica || self.is_new(partition, broker)
     }
 
+    /// Whether the broker had no replica of the partition before the plan.
     pub(super) fn is_new(&self, partition: usize, broker: usize) -> bool {
         !self.partitions[partition].before.contains(&Some(broker))
     }
@@ -248,8 +255,9 @@ impl Placement {
     }
 }
 
-/// The limit of a topic is its average and 30 %, which leaves room to even out bytes. It is
-/// never below what Kafka's placement gives a broker, since a new topic should need no move.
+/// The most replicas of each topic that one broker should have: the average plus 30 %, which leaves
+/// room to even out bytes. It is never below what Kafka's placement gives a broker, since a new
+/// topic should need no move.
 fn topic_limits(topics: usize, partitions: &[Replicas], brokers: usize) -> Vec<usize> {
     let mut sizes = vec![(0_usize, 0); topics];
     for partition in partitions {

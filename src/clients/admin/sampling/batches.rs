@@ -14,8 +14,10 @@ use barnabas_protocol::error::ErrorCode;
 use barnabas_protocol::records::batch::{Batch, Batches};
 use barnabas_protocol::records::record::Records;
 
+/// The most partitions that are read of one topic, and from one broker.
 const PARTITIONS_OF_TOPIC_MAX: usize = 8;
 const PARTITIONS_OF_BROKER_MAX: usize = 1000;
+/// The most Fetch requests to one broker for one sample.
 const FETCHES_MAX: usize = 4;
 const FETCH_LIMITS: FetchLimits = FetchLimits {
     response_bytes: 8 << 20,
@@ -40,7 +42,8 @@ pub struct BatchSample {
     pub stored_bytes: f64,
 }
 
-/// The new records of a partition.
+/// The records that were written to a partition between two samples. `from` is the first of their
+/// offsets that still exists.
 struct Range {
     topic: String,
     index: i32,
@@ -104,7 +107,8 @@ impl Query for BatchesQuery {
     async fn ask(&self, client: &mut Client) -> Result<BatchesRead, ClientError> {
         let mut unread: Vec<&Range> = self.0.iter().collect();
         let mut read = Vec::new();
-        // A full response has nothing for the remaining partitions.
+        // A response that reaches its size limit has nothing for the remaining partitions, so these
+        // are requested again.
         for _ in 0..FETCHES_MAX {
             if unread.is_empty() {
                 break;
@@ -147,7 +151,8 @@ impl BatchSample {
     }
 }
 
-/// Sums the batches up to the first that cannot be read, and scales the sums to `offsets`.
+/// Sums the batches up to the first that cannot be read, and scales the sums up to `offsets`, the
+/// number of offsets that were written to the partition.
 fn sum_batches(bytes: &[u8], offsets: i64) -> BatchSample {
     let mut sums = BatchSample::default();
     for batch in Batches::new(bytes).map_while(|batch| measure(&batch.ok()?)) {
@@ -161,6 +166,7 @@ fn sum_batches(bytes: &[u8], offsets: i64) -> BatchSample {
     scaled
 }
 
+/// The sums of one batch; `None` if its records cannot be read.
 fn measure(batch: &Batch<'_>) -> Option<BatchSample> {
     let mut sums = BatchSample {
         stored_bytes: batch.bytes().len() as f64,

@@ -35,7 +35,7 @@ impl Figure {
         self
     }
 
-    /// The value, if it is known. A lower bound of 0 is no knowledge.
+    /// The value, if it is known. A lower bound of 0 says nothing, and counts as unknown.
     pub fn value(self) -> Option<f64> {
         self.value.filter(|it| *it > 0.0 || !self.is_lower_bound)
     }
@@ -67,6 +67,7 @@ impl Figure {
         }
     }
 
+    /// A figure with `value` that is a lower bound or an estimate if either operand is.
     fn combine(self, other: Self, value: Option<f64>) -> Self {
         Self {
             value,

@@ -1,4 +1,4 @@
-//! The reasons why a sample lacks something, with one line for each reason.
+//! The gaps of a sample: what it lacks and why, with one printable line for each reason.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -74,6 +74,7 @@ pub(super) enum Subject {
 }
 
 impl Subject {
+    /// What a message calls the missing data, and the permission that is needed to read it.
     fn unknown_and_permission(self) -> (&'static str, &'static str) {
         match self {
             Self::Partitions => ("partitions", "Describe on topic"),

@@ -1,5 +1,6 @@
-//! The requests to each broker for the groups that it coordinates and for their offsets. Very many offsets
-//! are read in pieces, since a response takes fifty times the memory of what is kept of it.
+//! The requests to each broker for the groups that it coordinates and for their offsets. The
+//! offsets are read in pieces of several groups each, since a response takes fifty times the memory
+//! of what is kept of it.
 
 use std::collections::BTreeSet;
 use std::time::Instant;
@@ -17,15 +18,17 @@ use barnabas_os::clock;
 use barnabas_protocol::error::ErrorCode;
 use barnabas_protocol::subscription::PROTOCOL_TYPE;
 
-/// The groups in the first request for offsets, which shows how many each has.
+/// The number of groups in the first piece. Its response shows how many offsets a group has.
 const FIRST_PIECE_GROUPS: usize = 64;
-/// The next groups may be much larger than the last.
+/// The most groups in a piece, since the next groups may be much larger than the previous ones.
 const PIECE_GROUPS_MAX: usize = 256;
+/// The number of offsets that a piece should have.
 const PIECE_OFFSETS: usize = 10_000;
 /// The groups in one request for their members.
 const DESCRIBED_GROUPS_MAX: usize = 64;
 
-/// The default reads no offsets, and keeps nothing.
+/// Lists at most `groups_max` groups of a broker, and reads the offsets of those in `scope`. The
+/// default reads no offsets, and keeps no group.
 #[derive(Default)]
 pub(super) struct GroupsQuery {
     pub(super) scope: GroupScope,
@@ -37,6 +40,7 @@ pub(super) struct Groups {
     /// Whether the broker has listed all its groups.
     listing: Outcome,
     listed: Vec<ListedGroup>,
+    /// The number of groups that were left out because of `groups_max`.
     omitted: usize,
     groups: Vec<SampledGroup>,
 }
@@ -56,6 +60,7 @@ impl Query for GroupsQuery {
         let (mut listed, listing) = client.list_groups_at(Target::Any).await?;
         let omitted = listed.len().saturating_sub(self.groups_max);
         if omitted > 0 {
+            // Keep the groups in scope first, and among equals those with members.
             listed.sort_by_key(|it| (!self.scope.has(&it.id), it.state == "Empty"));
             listed.truncate(self.groups_max);
             listed.shrink_to_fit();
@@ -89,7 +94,8 @@ impl Query for GroupsQuery {
     }
 }
 
-/// The groups are all share groups, or none is.
+/// Reads the offsets of some groups with one request. Either all of them are share groups, or none
+/// is.
 async fn read_positions(
     client: &mut Client,
     groups: &[(&ListedGroup, GroupKind)],
@@ -141,6 +147,7 @@ async fn read_consumed_topics(
     Ok(())
 }
 
+/// Adds those of `names` that the group does not list yet, as topics without positions.
 fn add_topics(group: &mut Group, mut names: BTreeSet<String>) {
     names.retain(|name| group.positions_in(name).is_none());
     if let Some(topics) = &mut group.committed {
@@ -150,6 +157,7 @@ fn add_topics(group: &mut Group, mut names: BTreeSet<String>) {
     }
 }
 
+/// Converts the offsets of a group into the compact form of a sample, and collects their errors.
 fn pack(
     (listed, kind): (&ListedGroup, GroupKind),
     positions: Outcome<Results<Position>>,

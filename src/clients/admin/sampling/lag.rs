@@ -51,7 +51,8 @@ impl<'a> LagSums<'a> {
         }
     }
 
-    /// The lag in all topics of a group that count; `None` if it reads none.
+    /// The lag of a group in all its topics for which `counts` returns true; `None` if it reads
+    /// none of them.
     pub fn total(&self, group: &Group, counts: &dyn Fn(&str) -> bool) -> Option<LagSum> {
         let names = group.committed.iter().flatten().map(|it| it.0.as_str());
         let sums = names
@@ -123,6 +124,8 @@ impl Sample {
         self.distances(group, |offsets, committed| committed.max(offsets.start))
     }
 
+    /// The lag in each partition in which the group has a position, counted from the offset that
+    /// `from` returns.
     fn distances<'a>(
         &'a self,
         group: &'a Group,
@@ -150,6 +153,7 @@ fn committed_offset(_: Offsets, committed: i64) -> i64 {
     committed
 }
 
+/// The lag of the position `at` in a partition, as the table at the top of this file defines it.
 fn distance(group: &Group, partition: &Partition, at: Position, from: Origin) -> Figure {
     let Some(offset) = at.offset else {
         return is_empty(partition).then_some(0.0).into();

@@ -17,7 +17,8 @@ use barnabas_metadata::own_topics::is_internal_for_tools;
 use barnabas_os::clock;
 use barnabas_protocol::error::ErrorCode;
 
-/// Options seldom change, and Apache Kafka computes all options of a topic to report a few.
+/// How long the options of topics are cached. They seldom change, and Apache Kafka computes all
+/// options of a topic to report a few.
 const OPTIONS_LIFETIME: Duration = Duration::from_secs(30);
 
 const OPTIONS: [&str; 7] = [

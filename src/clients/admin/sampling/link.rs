@@ -1,4 +1,4 @@
-//! A connection whose failure delays one sample at most.
+//! A link is a connection to one broker whose failure delays one sample at most.
 //!
 //! After a failure the query is repeated in the background. Until such an attempt succeeds, the
 //! link returns the last failure at once.
@@ -19,7 +19,7 @@ pub(super) type Address = (String, u16);
 /// The admin client of one broker, which repeats no request.
 pub(super) type Client = Admin<Connection>;
 
-/// A fixed number of requests on one connection.
+/// A series of requests on one connection, and the answer that is built from their responses.
 pub(super) trait Query: Send + Sync + 'static {
     type Answer: Send;
 
@@ -59,6 +59,7 @@ impl Connector {
     }
 }
 
+/// The connection to one broker, or its last failure.
 pub(super) struct Link {
     address: Address,
     state: State,
@@ -121,7 +122,8 @@ impl Link {
         }
     }
 
-    /// Starts an attempt in the background, and returns the printable reason of the failure.
+    /// Marks the link as failed, and repeats `query` in the background to find out when the broker
+    /// responds again. Returns the printable reason of the failure.
     pub(super) fn fail(
         &mut self,
         connector: &Connector,

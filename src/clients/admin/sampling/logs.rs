@@ -1,5 +1,5 @@
-//! The three requests to each broker for the ends, the sizes and the starts of the logs that it
-//! leads.
+//! The three requests to each broker for the end offsets, the sizes and the start offsets of the
+//! logs that it leads.
 
 use std::collections::HashMap;
 use std::time::Instant;

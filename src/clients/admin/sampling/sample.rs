@@ -121,6 +121,7 @@ impl Group {
 pub struct Positions(PackedRows<3>);
 
 impl Positions {
+    /// Stands for `None` in a packed row.
     const UNKNOWN: i64 = i64::MIN;
 
     pub fn iter(&self) -> impl Iterator<Item = Position> {
@@ -159,7 +160,8 @@ pub struct Position {
     pub index: i32,
     /// The committed offset, or the start offset of a share group.
     pub offset: Option<i64>,
-    /// The records that a share group has not finished, which may be fewer than those that follow.
+    /// The number of records that a share group has not finished. It may be smaller than the number
+    /// of records after the start offset.
     pub unfinished: Option<i64>,
 }
 

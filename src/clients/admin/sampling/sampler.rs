@@ -1,5 +1,8 @@
 //! Takes samples of a cluster. Apart from very many offsets, the number of requests depends only on the
 //! number of brokers.
+//!
+//! The layout is the part of a sample that any broker can report: brokers, topics and their
+//! options. A hidden topic exists, but the cluster refuses to describe it to this user.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -93,7 +96,9 @@ impl Sampler {
         self.sample_of(&GroupScope::All, usize::MAX).await
     }
 
-    /// The same with fewer offsets, and at most so many groups. Those without members are omitted first.
+    /// Like `sample`, but reads only the offsets of the groups in `scope`, and keeps about
+    /// `groups_max` groups, divided evenly among the brokers. Groups without members are omitted
+    /// first.
     pub async fn sample_of(
         &mut self,
         scope: &GroupScope,
@@ -145,7 +150,8 @@ impl Sampler {
         Ok(sample)
     }
 
-    /// Keeps only those topics as hidden that were not just created or deleted, and names them.
+    /// Removes the hidden topics that were merely created or deleted during the sample, and records
+    /// a gap for each of the others.
     async fn confirm_hidden_topics(&mut self, sample: &mut Sample) {
         let names = Vec::from_iter(sample.hidden_topics.keys().map(String::as_str));
         let Some((_, client)) = self.source.as_mut().filter(|_| !names.is_empty()) else {
@@ -257,6 +263,7 @@ impl Sampler {
     }
 }
 
+/// Adds the answers of broker `id` to the sample, and records whether the broker was reachable.
 fn add_answers(sample: &mut Sample, id: i32, logs: Result<Logs, String>, groups: Option<Groups>) {
     sample.lacks_groups |= groups.is_none();
     match groups {
@@ -276,7 +283,8 @@ fn add_answers(sample: &mut Sample, id: i32, logs: Result<Logs, String>, groups:
     sample.brokers.insert(id, state);
 }
 
-/// Connects to all addresses at the same time, of which there is at least one.
+/// Connects to all addresses at the same time, and returns the first connection that succeeds.
+/// `addresses` must not be empty.
 async fn first_to_respond(
     connector: &Connector,
     addresses: &BTreeSet<Address>,

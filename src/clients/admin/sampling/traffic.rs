@@ -26,9 +26,11 @@ pub struct TopicTraffic(pub BTreeMap<i32, PartitionTraffic>);
 pub struct PartitionTraffic {
     pub records_per_second: Figure,
     pub bytes_per_second: Figure,
+    /// The number of records between the two samples.
     records: Option<f64>,
     /// The stored bytes of a record, as last measured.
     record_bytes: Option<f64>,
+    /// Whether the bytes were estimated from the records, not measured as the growth of the log.
     is_estimate: bool,
 }
 
@@ -63,6 +65,7 @@ pub fn between(earlier: &Sample, later: &Sample, before: &Traffic) -> Traffic {
     topics.collect()
 }
 
+/// The traffic of a partition between two samples; `last` is that of the previous interval.
 /// `shrinks` is whether the log can lose bytes while its start offset stays.
 fn written(
     old: &Partition,
@@ -75,8 +78,9 @@ fn written(
     // The end falls after an unclean election.
     let records = Some((to.end - from.end) as f64).filter(|it| *it >= 0.0)?;
     let seconds = Figure::exact(to.read_at.duration_since(from.read_at).as_secs_f64());
-    // Compaction and local retention may remove less than was written. A second low growth in a row
-    // is taken as true, since records can become smaller.
+    // Compaction and local retention can hide a part of the growth. So growth below half of what
+    // the last record size predicts is replaced by an estimate. A second low growth in a row is
+    // taken as true, since records can become smaller.
     let least_growth = match last.record_bytes {
         Some(bytes) if shrinks && !last.is_estimate => records * bytes / 2.0,
         Some(_) | None => 0.0,

@@ -93,7 +93,8 @@ fn read_item(item: &Node, principal: &str, mistakes: &mut Mistakes) -> Option<Ve
     Some(acls.collect())
 }
 
-/// Kafka compares the host of an ACL with the text of an address, so other spellings never match.
+/// Normalizes the host of an ACL to Java's spelling. Kafka compares it with the text of an address,
+/// so other spellings would never match.
 fn parse_host(host: &str) -> Result<String, String> {
     match parse_address(host) {
         Some(address) => Ok(java_address(address)),
@@ -105,7 +106,8 @@ fn parse_host(host: &str) -> Result<String, String> {
     }
 }
 
-/// Refuses names that match no resource. A Deny with such a name would protect nothing.
+/// Checks the resource name of an ACL, and refuses one that can match no resource. A Deny with such
+/// a name would protect nothing.
 fn resource_name<'a>(
     resource: Resource<'_>,
     name: &'a str,

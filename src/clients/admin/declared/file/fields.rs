@@ -47,7 +47,8 @@ impl<'a> Fields<'a> {
         Some((entry.line, text(&entry.node, entry.line, key, mistakes)?))
     }
 
-    /// A field that is false unless it is given. YAML's versions disagree about `yes` and `no`.
+    /// Reads a boolean field, which is false if it is absent. Only `true` and `false` are accepted,
+    /// since the versions of YAML disagree about `yes` and `no`.
     pub(super) fn flag(&self, key: &str, mistakes: &mut Mistakes) -> bool {
         let Some((line, text)) = self.text(key, mistakes) else {
             return false;
@@ -58,7 +59,7 @@ impl<'a> Fields<'a> {
     }
 }
 
-/// The entries of a mapping, which may be left empty.
+/// The entries of a mapping, which may be left empty. `what` names the node in a message.
 pub(super) fn entries<'a>(
     node: &'a Node,
     line: usize,

@@ -33,7 +33,8 @@ fn read_group(entry: &Entry, node: Option<&BrokerConfig>, mistakes: &mut Mistake
     let options = config.map(|it| options::read(Owner::Group, it, mistakes));
     let options = options.unwrap_or_default();
     if let Some((config, node)) = config.zip(node) {
-        // The level of the cluster is not known yet. It changes only the words of a refusal.
+        // The feature level of the cluster is not known yet. Any release will do, since it changes
+        // only the wording of an error.
         let checked = alter::check_group(&options, node, Release::V4_4);
         mistakes.check(config.line, checked.map_err(|error| error.message));
     }

@@ -9,10 +9,12 @@ use barnabas_schemas::limits::Budget;
 use barnabas_schemas::schema::{Age, Format, Import, Schema};
 
 const FIELDS: [&str; 5] = ["file", "schema", "type", "compatibility", "references"];
-/// The default of `max.message.bytes`.
+/// The largest schema file, which is the default of `max.message.bytes`.
 const SCHEMA_BYTES_MAX: u64 = 1 << 20;
+/// The most bytes of all schemas together.
 const ALL_BYTES_MAX: usize = 64 << 20;
 
+/// Returns the text of a file with a relative name, up to a number of bytes.
 type ReadFile<'a> = &'a dyn Fn(&str, u64) -> Result<String, String>;
 
 pub(super) fn read(
@@ -119,7 +121,9 @@ fn read_subject(entry: &Entry, read_file: ReadFile<'_>, mistakes: &mut Mistakes)
     }
 }
 
-/// Parses the schemas, unless they refer to a subject that only the registry knows.
+/// Reports the schemas of a subject that do not parse. `earlier` has the subjects before it in the
+/// file, which supply its imports. Nothing is checked if it refers to a subject that is not in the
+/// file.
 fn check(subject: &Subject, earlier: &[Subject], mistakes: &mut Mistakes) -> Option<()> {
     let mut imports = Vec::new();
     let mut needed: Vec<_> = subject.references.iter().collect();

@@ -107,7 +107,8 @@ fn read_password(
     mistakes.check(source.line, password.and_then(check_password))
 }
 
-/// Whether a text is `${...}`, `$(...)` or `$NAME`. With small letters, the last may be a password.
+/// Whether a text is `${...}`, `$(...)` or `$NAME`. `$name` in lower case does not count, since it
+/// may be a real password.
 fn is_placeholder(text: &str) -> bool {
     match text.as_bytes() {
         [b'$', b'{', .., b'}'] | [b'$', b'(', .., b')'] => true,
