@@ -1,5 +1,5 @@
-//! The reset that running clients survive. It removes records, lag, open transactions and faults, and
-//! closes no connection.
+//! The reset with the mode `records`, which running clients survive. It removes records, consumer
+//! lag, open transactions and injected faults, and closes no connection.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -15,14 +15,17 @@ use barnabas_coordinator::group::requests::{AlterShareOffsets, GroupSummary, Rai
 use barnabas_metadata::own_topics::is_internal_for_tools;
 use barnabas_os::{clock, tasks};
 
+/// The longest wait for the leaders to store the new start offsets of a share group with members.
 const SHARE_WAIT: Duration = Duration::from_secs(1);
+/// The interval at which those start offsets are checked.
 const PAUSE: Duration = Duration::from_millis(1);
 
 /// The name of each topic, and the new start offset of each of its partitions.
 type ShareOffsets = BTreeMap<TopicId, (Arc<str>, BTreeMap<i32, i64>)>;
 
 impl Cluster {
-    /// All brokers must be running. After a failure, the call can be repeated.
+    /// Deletes all records of the topics of clients, and moves all groups past them. All brokers
+    /// must be running. After a failure, the call can be repeated.
     pub(super) async fn clear_records(self: &Arc<Self>) -> Result<(), Pending> {
         self.wait_until_applied().await;
         self.end_writes().await?;
@@ -48,6 +51,7 @@ impl Cluster {
         Ok(())
     }
 
+    /// The partitions of all topics that are not internal.
     fn partitions_of_clients(&self) -> Result<Vec<LedPartition>, Pending> {
         let image = self.image()?;
         let topics = image
@@ -109,6 +113,7 @@ impl Cluster {
         Ok(topics)
     }
 
+    /// Moves the start offsets of a share group up to `ends`.
     async fn advance_share_group(
         &self,
         summary: &GroupSummary,
@@ -119,7 +124,9 @@ impl Cluster {
             .share_offsets_to_raise(summary, partitions, ends)
             .await?;
         if summary.members > 0 {
-            // The leaders store the offsets. One that no member fetches from does so at the next fetch.
+            // With members, the partition leaders store the new start offsets, so only wait for
+            // them. A leader that no member fetches from does so at the next fetch, hence the
+            // limit.
             let deadline = clock::now() + SHARE_WAIT;
             while !topics.is_empty() && clock::now() < deadline {
                 clock::sleep(PAUSE).await;

@@ -1,7 +1,11 @@
 //! The nodes of `barnabas dev`: their starts, their stops and the reset.
 //!
-//! One change runs at a time, and to its end even if its caller goes away. It returns when every
-//! running broker has applied its effect.
+//! A change is an operation of the control API, such as a stop or a reset. One change runs at a
+//! time, and to its end even if its caller goes away. It returns when every running broker has
+//! applied its effect.
+//!
+//! A frozen node keeps its sockets, but its threads are blocked until it is thawed. The store is
+//! the object store of tiered storage.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -43,8 +47,8 @@ const LOGGER: &str = "barnabas::dev::cluster";
 const CHANGE_TIMEOUT: Duration = Duration::from_secs(60);
 /// The longest time for which the start of a broker waits for the leaders of its partitions.
 const ELECTION_TIMEOUT: Duration = Duration::from_secs(10);
-/// The number of producer ids between two resets. A producer that outlasts a reset keeps its id, and
-/// must not be taken for a new one.
+/// The size of the range of producer ids that the cluster gets after each reset. A producer that
+/// outlasts a reset keeps its id, which must not be given to a new producer.
 const PRODUCER_IDS_PER_RESET: i64 = 1 << 31;
 
 /// Why a change of the cluster has failed.
@@ -82,16 +86,19 @@ pub(super) enum StopMode {
 pub(crate) struct Cluster {
     pub(super) ports: Ports,
     pub(super) advertised: Arc<AdvertisedAddresses>,
+    /// The injected faults, the request journal and the other test controls that all brokers share.
     pub(super) requests: Arc<RequestControls>,
     /// The part of the clock's jumps that the controller has applied to delegation tokens.
     pub(super) tokens_aged_ms: AtomicI64,
     configs: BTreeMap<NodeId, BrokerConfig>,
+    /// The topics of `--topic`, which are created at startup and after each reset.
     topics: Vec<Arc<Topic>>,
     data: Arc<DataDir>,
-    /// The last start of each node.
+    /// The most recently launched instance of each node, which may have stopped since.
     nodes: Mutex<BTreeMap<NodeId, Arc<DevNode>>>,
-    /// Locked during a change.
+    /// Held during a change, so that changes run one at a time.
     turn: tokio::sync::Mutex<()>,
+    /// The tasks that run the changes.
     changes: Tasks,
     store: tokio::sync::Mutex<Option<Store>>,
 }
@@ -176,7 +183,7 @@ impl Cluster {
         Vec::from_iter(self.addresses().into_values()).join(",")
     }
 
-    /// The last start of each broker, by id.
+    /// The most recently launched instance of each broker, in the order of their ids.
     pub(super) fn brokers(&self) -> Vec<Arc<DevNode>> {
         let nodes = self.nodes.lock();
         let ids = self.ports.brokers.keys();
@@ -199,7 +206,7 @@ impl Cluster {
         self.node(*first.expect("a cluster has a node"))
     }
 
-    /// The last start of a node.
+    /// The most recently launched instance of a node, which may have stopped since.
     pub(super) fn node(&self, id: NodeId) -> Result<Arc<DevNode>, NotRunning> {
         self.nodes.lock().get(&id).cloned().ok_or(NotRunning(id))
     }
@@ -236,7 +243,8 @@ impl Cluster {
         try_join_all(ids.next().map(|controller| self.launch(controller))).await?;
         try_join_all(ids.map(|id| self.launch(id))).await?;
         self.wait_until_applied().await;
-        // A test may empty the directory of a broker before the next reset.
+        // Read the brokers' ids for the store now, because a test may empty the directory of a
+        // broker before the next reset.
         self.claim_store().await;
         Ok(())
     }
@@ -271,7 +279,7 @@ impl Cluster {
     pub(super) async fn start_node(&self, id: NodeId) -> Result<(), Fault> {
         let controller = self.controller()?;
         if controller.id != id && !controller.is_running() {
-            // After a failed reset.
+            // The controller is down only after a failed reset.
             self.launch(controller.id).await?;
         }
         match self.node(id).ok().filter(|node| !node.state().has_ended()) {
@@ -343,6 +351,8 @@ impl Cluster {
         self.data.close().await;
     }
 
+    /// Records whether the cluster uses tiered storage, and which brokers it has, for the later
+    /// `release_store`.
     async fn claim_store(&self) {
         if let Some(store) = &mut *self.store.lock().await {
             let metadata = self.controller().and_then(|it| it.metadata()).ok();
@@ -357,6 +367,7 @@ impl Cluster {
         }
     }
 
+    /// Makes the store, if there is one, usable for the next cluster.
     async fn release_store(&self) -> Result<(), StoreFault> {
         match &mut *self.store.lock().await {
             Some(store) => store.release().await,
@@ -414,6 +425,7 @@ impl Cluster {
         let launched = DevNode::launch(config, self.dev_parts(), self.ports.brokers.len());
         let (node, failure) = launched.map_err(|error| failed(error.to_string()))?;
         self.nodes.lock().insert(id, node.clone());
+        // The sender of `failure` is dropped without a message when the start succeeds.
         let cause = match failure.await {
             Err(_) if node.is_running() => return Ok(()),
             Err(_) => "the log has the cause".to_owned(),
@@ -423,15 +435,15 @@ impl Cluster {
         Err(failed(cause))
     }
 
-    /// All nodes are frozen first, so that none reports the end of another.
+    /// Crashes all nodes. They are all frozen first, so that none logs the loss of another.
     async fn crash_all(&self) {
         let nodes: Vec<_> = self.nodes.lock().values().cloned().collect();
         join_all(nodes.iter().map(|node| node.freeze())).await;
         join_all(nodes.iter().map(|node| node.crash())).await;
     }
 
-    /// Makes the controller fence a broker at once. Its own proof of an exit needs a connection that
-    /// it may not have opened yet.
+    /// Makes the controller fence a stopped broker at once. The controller can detect an exit by
+    /// itself, but only through a connection that it may not have opened yet.
     async fn report_exit(&self, id: NodeId) -> Option<()> {
         let controller = self.controller().ok()?;
         let image = controller.metadata().ok()?.borrow().image.clone();

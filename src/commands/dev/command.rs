@@ -29,14 +29,14 @@ use barnabas_settings::StartArgs;
 
 const LOGGER: &str = "barnabas::cli::dev";
 
-/// Each node has threads and files of its own.
+/// The most brokers of a cluster. Each node has threads and files of its own.
 const NODES_MAX: i64 = 32;
-/// The usual port of metrics is that of the control API here.
+/// Replaces the help of `--metrics`, whose usual port belongs to the control API in this command.
 const METRICS_HELP: &str = "Serve the metrics and health checks of the first broker, for example at \
                             localhost:9405; the others follow";
 
 #[derive(Debug, Args)]
-// The image puts its defaults before the arguments of the user.
+// The container image puts its defaults before the arguments of the user, which must override them.
 #[command(args_override_self = true)]
 #[command(mut_arg("metrics", |it| it.help(METRICS_HELP)))]
 pub struct DevArgs {
@@ -140,7 +140,8 @@ async fn end_of_stdin() -> Result<(), String> {
     Ok(())
 }
 
-/// The file is written in place, since it may be a device or a mount.
+/// Writes `addresses` to each `--address-file`. A file is overwritten in place, since it may be a
+/// device or a mount.
 fn write_address_file(args: &DevArgs, addresses: &str) -> Result<(), String> {
     args.address_file.iter().try_for_each(|file| {
         let written = Disk.overwrite_without_sync(file, addresses.as_bytes());
@@ -173,6 +174,7 @@ async fn open_cluster(args: &mut DevArgs) -> Result<Arc<Cluster>, String> {
     opened.map_err(|fault| fault.to_string())
 }
 
+/// Starts the cluster, the control API and the schema registry, and publishes their addresses.
 /// Returns only after a failure.
 async fn serve(
     args: &DevArgs,

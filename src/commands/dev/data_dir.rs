@@ -6,10 +6,10 @@
 //! new/, deleted-7/   the next and an earlier `cluster`
 //! ```
 //!
-//! The directory of each node gets a mark when it is created. Every normal node deletes the mark at its
-//! start, and so do earlier releases and Apache Kafka. A directory without it is neither reset nor
-//! opened, since a step of the clock would delete its records too. The same holds if any other log
-//! directory lies in a place that a reset deletes.
+//! The directory of each node gets a marker file, the mark, when it is created. Every normal node
+//! deletes the mark at its start, and so do earlier releases and Apache Kafka. A directory without
+//! the mark is foreign: it is neither reset nor opened, since advancing the clock would delete its
+//! records too. The same holds if any other log directory lies in a place that a reset deletes.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -35,7 +35,7 @@ const TEMPORARY_PREFIX: &str = "barnabas-dev-";
 const CLUSTER_DIR: &str = "cluster";
 const NEW_DIR: &str = "new";
 const DELETED_PREFIX: &str = "deleted-";
-/// The number of earlier clusters whose deletion may be under way. Another reset waits.
+/// The most earlier clusters whose directories are being deleted at once. A further reset waits.
 const DELETIONS_MAX: u32 = 2;
 
 /// Why the data cannot be opened or reset.
@@ -73,6 +73,7 @@ pub(super) struct DataDir {
     location: DataLocation,
     nodes: Vec<NodeId>,
     stored: Mutex<Stored>,
+    /// Has one permit for each deletion of an earlier cluster that may run in the background.
     deletions: Arc<Semaphore>,
     _lock: FileLock,
 }
@@ -81,12 +82,13 @@ pub(super) struct DataDir {
 #[derive(Clone, Deserialize, Serialize)]
 struct Stored {
     cluster_id: String,
-    /// Whether the id was drawn here. A given id may be that of a real cluster too.
+    /// Whether the id was generated here. An id from the user may also be that of a real cluster.
     #[serde(default)]
     has_random_id: bool,
     brokers: usize,
     resets: u32,
-    /// The name of a temporary directory. `--data-dir` may have any name, and a copy has another.
+    /// The name of the directory if it is temporary. Only a directory that still has this name is
+    /// removed as abandoned, so a `--data-dir` with a similar name or a copy is safe.
     #[serde(default)]
     temporary_name: Option<String>,
 }
@@ -121,7 +123,8 @@ impl DataLocation {
             at(root, Disk.create_private_dir(root))?;
             remove_abandoned_beside(root);
         } else if let Some(log_dir) = log_dir_above(root) {
-            // A broker does not start with a directory that is no partition.
+            // A broker refuses to start if its log directory contains a directory that is not a
+            // partition.
             let dir = root.clone();
             return Err(Fault::InLogDir { dir, log_dir });
         }
@@ -246,7 +249,8 @@ impl DataDir {
         self.location.is_temporary
     }
 
-    /// The number of resets is stored first, because the producer ids of a cluster follow from it.
+    /// Renames the current cluster directory to `earlier`, and creates an empty one. The number of
+    /// resets is stored first, because the producer ids of a cluster are derived from it.
     fn replace_cluster(&self, resets: u32, earlier: &Path) -> Result<(), Fault> {
         self.check_marks()?;
         let root = &self.location.root;
@@ -263,7 +267,8 @@ impl DataDir {
         self.create_cluster()
     }
 
-    /// The directories appear together with their marks, or not at all.
+    /// Creates the directories of all nodes under another name and renames that, so that they
+    /// appear together with their marks, or not at all.
     fn create_cluster(&self) -> Result<(), Fault> {
         let root = &self.location.root;
         let new = root.join(NEW_DIR);
@@ -277,6 +282,7 @@ impl DataDir {
     }
 }
 
+/// Fails if a directory that a reset would delete contains the data of a normal node.
 fn check_marks(root: &Path) -> Result<(), Fault> {
     for name in list(root)? {
         let path = root.join(&name);
@@ -308,8 +314,9 @@ fn remove_abandoned_beside(own: &Path) {
     let is_temporary = |root: &Path| matches!(read_state(root), Ok(Some(it)) if it.temporary_name == name_of(root));
     for entry in Disk.list(parent).unwrap_or_default() {
         let root = parent.join(&entry.name);
-        // A process takes the lock before it writes its state, and keeps it until its end. A new
-        // lock file would keep it from removing its directory.
+        // A process takes the lock before it writes its state, and holds it until it exits, so a
+        // free lock means that the data is abandoned. The lock file is never created here, since a
+        // new file would keep a process that is exiting from removing its directory.
         if entry.is_dir
             && entry.name.starts_with(TEMPORARY_PREFIX)
             && Disk.owner(&root).is_ok_and(|owner| owner == user)
@@ -323,11 +330,13 @@ fn remove_abandoned_beside(own: &Path) {
     }
 }
 
-/// With a hyphen before the number, a broker would take the directory for a partition.
+/// The name of a node's directory. With a hyphen before the number, a broker would take it for a
+/// partition.
 fn node_name(id: NodeId) -> String {
     format!("node{id}")
 }
 
+/// Creates the directory of a node with the mark in it.
 fn mark(node: &Path) -> Result<(), Fault> {
     let log = node.join(PARTITION_DIR);
     at(&log, Disk.create_dir_all(&log))?;
@@ -363,7 +372,8 @@ fn find_foreign_node(cluster: &Path) -> Result<Option<PathBuf>, Fault> {
     Ok(names.iter().map(|name| cluster.join(name)).find_map(find))
 }
 
-/// Follows a symbolic link, as a node would.
+/// Whether `path` is a directory that is not empty or cannot be listed. It follows a symbolic link,
+/// as a node would.
 fn may_have_data(path: &Path) -> bool {
     use io::ErrorKind::{NotADirectory, NotFound};
     match Disk.list(path) {
@@ -372,8 +382,8 @@ fn may_have_data(path: &Path) -> bool {
     }
 }
 
-/// Partitions are not listed, since there may be thousands. A directory that cannot be listed cannot
-/// be deleted either.
+/// Finds a log directory anywhere below `dir`. It does not descend into partitions, since there may
+/// be thousands. A directory that cannot be listed is ignored, since it cannot be deleted either.
 fn log_dir_below(dir: &Path) -> Option<PathBuf> {
     let entries = Disk.list(dir).unwrap_or_default();
     entries.iter().filter(|it| it.is_dir).find_map(|entry| {
@@ -386,7 +396,7 @@ fn log_dir_below(dir: &Path) -> Option<PathBuf> {
     })
 }
 
-/// The directory need not exist, and its path may have symbolic links.
+/// Finds a log directory that contains `dir`, which need not exist. Symbolic links are resolved.
 fn log_dir_above(dir: &Path) -> Option<PathBuf> {
     let parent = match Disk.canonical(dir) {
         Ok(dir) => dir.parent()?.to_owned(),
@@ -424,6 +434,7 @@ fn remove(dir: &Path) {
     }
 }
 
+/// Adds the path to an I/O error.
 fn at<T>(path: &Path, result: io::Result<T>) -> Result<T, Fault> {
     result.map_err(|source| Fault::Io {
         path: path.to_owned(),

@@ -1,11 +1,10 @@
 //! Advances the clock, and runs at once the checks that the nodes would run periodically.
 //!
-//! The path of a jump of the clock:
-//!
-//! `dev/expiry.rs` adds it to `os/clock_jumps.rs`, and runs the periodic checks of every node. No
-//! clock and no timestamp changes, so no heartbeat is late. A check adds the later jumps to the age
-//! of what is stored: by its timestamp if a node has set that, and by its epoch and offset for the
-//! record of a client (`log/record_ages.rs`).
+//! A jump is one advance of the clock by a test. This file records it in `os/clock_jumps.rs`, and
+//! runs the periodic checks of every node. The real clock and the stored timestamps do not change,
+//! so no heartbeat is late. Instead, a check adds to the age of each stored item the jumps that
+//! came after it was written. It finds these by the item's timestamp if a node has set that, and by
+//! epoch and offset for the record of a client (`log/record_ages.rs`).
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -29,8 +28,8 @@ use barnabas_os::{clock_jumps, tasks};
 
 const LOGGER: &str = "barnabas::dev::expiry";
 
-/// The time for the steps before a jump, and again for those after it. It outlasts the session of a
-/// frozen node.
+/// The time limit for the steps before a jump, and again for those after it. It is longer than the
+/// broker session of a frozen node.
 const TIME_MAX: Duration = Duration::from_secs(25);
 
 impl Cluster {
@@ -40,7 +39,8 @@ impl Cluster {
         if by_ms > 0 {
             clock_jumps::add(by_ms).await;
         }
-        // The metadata is read under the lock of the notes, so it has every topic that is in them.
+        // Forget the record ages of deleted topics. The metadata is read under the lock of the
+        // record ages, so it is recent enough to have every topic that they list.
         record_ages::retain_topics(|name| {
             let image = self.image().ok();
             image.is_none_or(|it| it.topics.topic_by_name(name).is_some())
@@ -53,9 +53,9 @@ impl Cluster {
         retry(TIME_MAX, || self.try_to_expire_all()).await
     }
 
-    /// Follows a change of nodes or leaders: waits until the new leaders serve all committed records,
-    /// and does what a jump of the clock has left undone while a node was down or behind. After a
-    /// failure, the periodic checks remain.
+    /// Runs after a change of nodes or leaders. It waits until the new leaders serve all committed
+    /// records, and repeats the expiry that a node has missed while it was down or behind. A
+    /// failure is only logged, since the periodic checks do the same work later.
     pub(super) async fn catch_up(&self) {
         let attempt = || async {
             self.settle().await?;
@@ -70,7 +70,8 @@ impl Cluster {
         }
     }
 
-    /// Waits for the end of the session of a frozen node, if its successors would miss the jump.
+    /// Fails while a partition still depends on a node that does not run, so that the caller
+    /// retries until that node is fenced. Otherwise the next leader would miss the jump.
     async fn prepare_jump(&self) -> Result<(), Pending> {
         if !self.controller()?.is_running() {
             // The only node has no successor.
@@ -80,7 +81,7 @@ impl Cluster {
         let running = self.running_ids();
         for topic in image.topics.iter() {
             for partition in topic.partitions.values().filter(|it| it.has_leader()) {
-                // A coordinator must commit what expires.
+                // A coordinator must commit what it expires, so it also needs its followers.
                 let followers = partition.isr.iter();
                 let followers = followers.filter(|_| is_coordinator_topic(&topic.name));
                 let mut needed = followers.chain([&partition.leader]);
@@ -109,6 +110,7 @@ impl Cluster {
         Ok(())
     }
 
+    /// Makes the controller age the delegation tokens by the jumps that it has not applied yet.
     async fn age_tokens(&self) -> Result<(), Pending> {
         let total_ms = clock_jumps::total_ms();
         let by_ms = total_ms - self.tokens_aged_ms.load(Ordering::Relaxed);
@@ -119,7 +121,8 @@ impl Cluster {
         Ok(())
     }
 
-    /// Followers clean their logs too, so that a failover brings no record back.
+    /// Runs retention and compaction on all running brokers. Followers are included, so that a
+    /// failover brings no record back.
     async fn clean_logs(&self) -> Result<(), Pending> {
         self.share_high_watermarks().await?;
         let brokers = self.running_brokers();

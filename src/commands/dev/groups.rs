@@ -27,6 +27,8 @@ pub(super) struct Group {
 }
 
 impl Group {
+    /// Asks the coordinator for each type of group in turn. A group that does not exist has the
+    /// state `Dead`.
     pub(super) async fn describe(cluster: &Cluster, id: &Arc<str>) -> Result<Self, Pending> {
         let mut group = Self {
             id: id.clone(),
@@ -81,7 +83,8 @@ impl Group {
     fn read_consumer(&mut self, found: DescribedConsumerGroup, image: &MetadataImage) {
         self.state = found.state.into();
         for member in found.members {
-            // ACLs may hide some of the matching topics, so any assignment is enough.
+            // The matches of a regular expression are required only until the member has a target
+            // assignment. After that any assignment is enough, since ACLs may hide some of them.
             let regex = member.regex.filter(|_| member.target.is_empty());
             if let Some(regex) = regex.and_then(|it| TopicRegex::compile(&it).ok()) {
                 let names = image.topics.iter().map(|it| it.name.clone());
@@ -141,6 +144,7 @@ impl Group {
     }
 }
 
+/// The description of the single requested group, if there is a group of that type.
 fn only<T, E>(described: Option<Vec<Result<T, E>>>) -> Option<T> {
     described?.pop()?.ok()
 }

@@ -15,7 +15,7 @@ use barnabas_metadata::image::topics::Partition;
 const TIME_MAX: Duration = Duration::from_secs(30);
 
 impl Cluster {
-    /// Creates the topic of a coordinator, unless it exists.
+    /// Creates the internal topic of a coordinator through the broker `through`, unless it exists.
     pub(super) async fn create_internal_topic(
         &self,
         name: &'static str,
@@ -40,7 +40,8 @@ impl Cluster {
         before: &Partition,
         node: NodeId,
     ) -> Result<(), Pending> {
-        // The end of the reassignment may bring an election.
+        // Let the followers catch up first, since the end of the reassignment may cause an
+        // election.
         retry(TIME_MAX, || self.settle()).await?;
         if before.replicas.first() != Some(&node) {
             let replicas = replicas_led_by(node, before.replicas.clone(), &self.running_ids());

@@ -1,7 +1,8 @@
-//! One start of a node, on threads of its own.
+//! One run of a node, from its start to its stop or crash, on threads of its own. A frozen node has
+//! its threads blocked until it is thawed.
 //!
-//! Other threads keep no part of the node, because its files and locks must end with a crash. They
-//! send their work to the node instead ([`DevNode::run`]).
+//! Other threads hold no strong reference to the node's state, because its files and locks must be
+//! released by a crash. They send their work to the node instead, with `DevNode::run`.
 
 use std::sync::{Arc, OnceLock, Weak};
 
@@ -65,6 +66,7 @@ struct Shared {
     started: OnceLock<Started>,
 }
 
+/// The handles of a node that has started. They are weak, so that a crash drops what they refer to.
 struct Started {
     view: Weak<NodeView>,
     console: Weak<Console>,
@@ -72,7 +74,8 @@ struct Started {
 }
 
 impl DevNode {
-    /// Begins the start of a node. The channel gets the reason if it fails, and closes otherwise.
+    /// Begins to start a node. The returned channel gets the reason if the start fails, and is
+    /// closed without a message if it succeeds.
     pub(super) fn launch(
         config: BrokerConfig,
         parts: DevParts,
@@ -115,7 +118,7 @@ impl DevNode {
     }
 
     /// Runs `work` as a task of the node. The task ends if the result is dropped, or if the node
-    /// ceases to run. Its output must not contain a part of the node.
+    /// ceases to run. Its output must not keep any of the node's state alive.
     pub(super) async fn run<T, F>(
         &self,
         work: impl FnOnce(Arc<NodeView>) -> F + Send + 'static,
@@ -176,6 +179,7 @@ impl DevNode {
 }
 
 impl Shared {
+    /// The main task of a node: starts it, waits for a stop request or a failure, and stops it.
     async fn serve(
         self: Arc<Self>,
         config: BrokerConfig,
@@ -227,7 +231,8 @@ impl Shared {
     }
 }
 
-/// Records a failed start or a panic, and cancels long blocking jobs, such as a compaction.
+/// A guard of the node's main task. When it is dropped, it marks the node as failed unless another
+/// end was recorded, and cancels long blocking jobs, such as a compaction.
 struct Ending<'a> {
     shared: &'a Shared,
     tasks: Option<Tasks>,

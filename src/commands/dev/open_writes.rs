@@ -1,8 +1,8 @@
 //! Ends the writes and transactions that a reset of the records finds open.
 //!
-//! No error lets every stock producer survive the loss of its transaction. So the transaction is aborted
-//! without a new epoch, and reopened when its producer goes on. The producer notices nothing: its earlier
-//! records are deleted like all others.
+//! There is no error code with which every standard producer survives the loss of its transaction.
+//! So the transaction is aborted without an epoch bump, and reopened when its producer continues.
+//! The producer notices nothing: its earlier records are deleted like all others.
 
 use std::collections::BTreeSet;
 use std::sync::{Arc, Weak};
@@ -20,13 +20,15 @@ use barnabas_os::clock;
 
 const LOGGER: &str = "barnabas::dev::open_writes";
 
-/// How long clients may finish what they have begun, so that the rest does not reach the next test.
+/// How long clients get to finish their open writes and transactions, so that the remainder of
+/// these does not reach the next test.
 const GRACE: Duration = Duration::from_secs(1);
 const PAUSE: Duration = Duration::from_millis(1);
 /// The time for a new coordinator to be elected and to load its partition.
 const REOPEN_TIME_MAX: Duration = Duration::from_secs(20);
 
 impl Cluster {
+    /// Waits briefly for open writes and transactions, and aborts the transactions that stay open.
     pub(super) async fn end_writes(self: &Arc<Self>) -> Result<(), Pending> {
         // The deletion of a fault has released the writes that it delayed.
         self.wait_for_writes().await;
@@ -85,6 +87,7 @@ impl Cluster {
         }
     }
 
+    /// Aborts an open transaction, and arranges for it to be reopened when its producer continues.
     async fn interrupt(self: &Arc<Self>, id: &Arc<str>, open: Transaction) -> Result<(), Pending> {
         info!(
             transactional_id = &**id,
@@ -119,6 +122,7 @@ impl Cluster {
     }
 }
 
+/// Begins the aborted transaction again, by adding its former partitions.
 async fn reopen(cluster: Weak<Cluster>, add: AddPartitions) {
     if let Some(cluster) = cluster.upgrade() {
         // The coordinator refuses this if a new producer has taken over.

@@ -25,7 +25,7 @@ const SEPARATE_CONTROLLER: NodeId = NodeId(0);
 /// The intervals that delay a rebalance, with their defaults here in milliseconds.
 const SHORT_INTERVALS: [(&str, u32); 2] = [("heartbeat", 200), ("assignment", 0)];
 
-/// The options that the user cannot set, with what takes their place.
+/// The options that the user cannot set, each group with the advice for its error message.
 const FIXED_OPTIONS: [(&[&str], &str); 6] = [
     (
         &[
@@ -98,9 +98,9 @@ impl NodeOptions<'_> {
             protocols.replace(",,", ","),
         ));
         if authorizer::is_built_in(given("authorizer.class.name")) {
-            // The nodes connect to each other without a login, so the anonymous user must be a
-            // super user. That is done only for a built-in authorizer, since a start would ignore
-            // another class then.
+            // The nodes connect to each other without authentication, so the anonymous user must be
+            // a super user. This is done only for a built-in authorizer: with an anonymous super
+            // user, the start would ignore any other class instead of refusing it.
             let users = format!("{};User:ANONYMOUS", given("super.users"));
             fixed.push(("super.users", users.trim_start_matches(';').to_owned()));
         }
@@ -143,6 +143,8 @@ impl NodeOptions<'_> {
         Ok(configs)
     }
 
+    /// The configuration of node `id`: that of the first broker, with its own id, roles, directory
+    /// and addresses.
     fn config_like(&self, first: &BrokerConfig, id: NodeId) -> Result<BrokerConfig, String> {
         let mut given = first.given.0.clone();
         for name in ["broker.id", "advertised.listeners", "http.address"] {
@@ -169,6 +171,7 @@ impl NodeOptions<'_> {
         }
     }
 
+    /// The options that differ between the nodes or tie them together, which the user cannot set.
     fn of_node(&self, id: NodeId) -> Vec<(&'static str, String)> {
         let controller = self.controller();
         let voter = self.ports.controller.address;
@@ -233,7 +236,7 @@ fn defaults(brokers: usize) -> [(&'static str, String); 14] {
             "rlmm.config.remote.log.metadata.topic.min.isr",
             (replicas - 1).max(1),
         ),
-        // Each reset creates these topics again.
+        // Few partitions, because each reset creates these topics again.
         ("rlmm.config.remote.log.metadata.topic.num.partitions", 5),
         ("offsets.topic.num.partitions", 5),
         ("transaction.state.log.num.partitions", 5),
@@ -244,8 +247,8 @@ fn defaults(brokers: usize) -> [(&'static str, String); 14] {
     .map(|(name, value)| (name, value.to_string()))
 }
 
-/// Whether a setting comes from an empty variable. As in the image, that sets nothing, except that
-/// an empty algorithm turns off the verification of host names.
+/// Whether a setting comes from an empty environment variable. As in the container image, that sets
+/// nothing, except that an empty algorithm turns off the verification of host names.
 fn is_empty_variable(setting: &Setting) -> bool {
     matches!(setting.origin, Origin::Variable(_))
         && setting.value.is_empty()
@@ -257,7 +260,8 @@ fn last_value<'a>(settings: &'a [Setting], name: &str) -> &'a str {
     last.map_or("", |it| it.value.trim())
 }
 
-/// The brokers report the mistakes of the file when they start.
+/// Whether the file of declared resources has any ACL. An invalid file counts as having none; the
+/// brokers report its mistakes when they start.
 fn declares_acls(path: &str) -> bool {
     !path.is_empty()
         && file::read(Path::new(path), None)

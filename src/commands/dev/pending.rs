@@ -13,14 +13,15 @@ use barnabas_replica::fault::PartitionFault;
 
 const PAUSE_MIN: Duration = Duration::from_millis(1);
 const PAUSE_MAX: Duration = Duration::from_millis(10);
-/// The time that a check gets even after the deadline. It waits for commits, which a frozen node delays.
+/// The time that a check gets even after the deadline. A check may wait for commits, which a frozen
+/// node delays.
 const CHECK_TIME_MIN: Duration = Duration::from_secs(2);
 
 /// Why the expected state is not reached yet.
 #[derive(Debug)]
 pub(super) struct Pending {
     pub(super) reason: String,
-    /// The present state, for programs.
+    /// The present state in machine-readable form, which the control API adds to its error body.
     pub(super) details: Map<String, Value>,
 }
 

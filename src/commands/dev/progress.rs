@@ -53,7 +53,9 @@ pub(super) async fn check_stable(
     checked.map_err(|it| it.with("state", state).with("members", count))
 }
 
-/// A consumer looks up `latest` only after the rebalance, unless its group has committed an offset.
+/// Fails unless every subscribed partition is assigned and its member has a position in it. Without
+/// a committed offset, a consumer looks up `latest` only after the rebalance, and would miss the
+/// records that a test writes before that.
 async fn check_positions(cluster: &Cluster, id: &Arc<str>, group: &Group) -> Result<(), Pending> {
     let image = cluster.image()?;
     let mut positions = BTreeMap::new();
@@ -83,7 +85,8 @@ async fn check_positions(cluster: &Cluster, id: &Arc<str>, group: &Group) -> Res
         )));
     }
     let all = image.topics.iter().flat_map(|it| LedPartition::all_of(it));
-    // A test may have stopped the leader. Such a partition takes no next record.
+    // A test may have stopped the leader. Such a partition cannot get a new record, so it is
+    // skipped.
     let unread = Vec::from_iter(all.filter(|it| {
         positions
             .get(&it.key())
@@ -110,7 +113,7 @@ async fn check_positions(cluster: &Cluster, id: &Arc<str>, group: &Group) -> Res
     Ok(())
 }
 
-/// A group has committed the records that were readable at the first check.
+/// The condition that a group has committed all records that were readable at the first check.
 pub(super) struct Consumed {
     group: Arc<str>,
     topics: BTreeSet<String>,
@@ -140,7 +143,8 @@ impl Consumed {
         }
     }
 
-    /// Checks the condition. The failure has the whole lag only `with_lag`, since that takes a scan.
+    /// Checks the condition. With `with_lag`, a failure reports the lag of all partitions.
+    /// Otherwise it stops at the first uncommitted record, since counting scans the log.
     pub(super) async fn check(&self, cluster: &Cluster, with_lag: bool) -> Result<(), Pending> {
         let image = cluster.image()?;
         let topics = self
@@ -173,7 +177,8 @@ impl Consumed {
         let lag: u64 = lags.iter().map(|it| it.lag).sum();
         let reason = match (commits.is_empty(), lag) {
             (false, 0) => return Ok(()),
-            // Without members, the name of the group is probably wrong.
+            // No lag and no commits is a success only if the group has members. Without any, its
+            // name is probably wrong.
             (true, 0)
                 if !Group::describe(cluster, &self.group)
                     .await?
@@ -246,11 +251,12 @@ async fn commits(
     Ok(commits)
 }
 
-/// A topic or one of its partitions has a number of readable records.
+/// The condition that a topic, or one of its partitions, has at least `count` readable records.
 pub(super) struct HasRecords {
     topic: String,
     partition: Option<i32>,
     count: u64,
+    /// What earlier checks have counted, so that each check scans only the new records.
     counted: ByPartition<Counted>,
 }
 
@@ -330,6 +336,7 @@ async fn stable_end(leader: Arc<Partition>) -> Result<i64, Pending> {
     Ok(leader.offsets().last_stable_offset)
 }
 
+/// Counts the readable records within `offsets`, and may stop once it has found `enough`.
 async fn count_records(
     leader: Arc<Partition>,
     offsets: Range<i64>,

@@ -64,6 +64,8 @@ impl RegistryRelay {
     }
 }
 
+/// Copies a client's connection to and from the registry port of a running broker, until either
+/// side or that broker ends.
 async fn relay(cluster: Arc<Cluster>, mut client: TcpStream) {
     let connect = async {
         loop {

@@ -96,13 +96,15 @@ impl Cluster {
         let (topic, index) = of.key();
         let done = node.on_broker(move |broker| async move {
             let partition = broker.replicas.hosted_partition(topic, index)?;
+            // -1 accepts any leader epoch.
             partition.check_leader(-1)?;
             work(partition).await
         });
         done.await
     }
 
-    /// Sends a request to the coordinator of a group. Returns `None` before the first group.
+    /// Sends a request to the coordinator of a group. Returns `None` if the offsets topic does not
+    /// exist yet, so that there is no group at all.
     pub(super) async fn send_to_group<A>(
         &self,
         group: &Arc<str>,

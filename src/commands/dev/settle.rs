@@ -29,7 +29,7 @@ enum AppendOutcome {
     Stalled,
 }
 
-/// A broker, and the brokers that run.
+/// The services of one broker, with the ids of all brokers that are running.
 pub(super) struct RunningBroker {
     pub(super) services: Arc<BrokerServices>,
     running: Vec<NodeId>,
@@ -112,6 +112,7 @@ impl RunningBroker {
         Vec::from_iter(indexes.filter(|index| local(index).is_some_and(is_working)))
     }
 
+    /// Waits until the transactions that are being committed or aborted have their markers.
     async fn wait_for_markers(&self) -> Result<(), Pending> {
         let is_prepared = |state| matches!(state, TxnState::Prepare { .. });
         let coordinator = &self.services.transactions;
@@ -141,6 +142,8 @@ impl RunningBroker {
             && (outcomes.is_empty() || outcomes.contains(&AppendOutcome::Committed))
     }
 
+    /// Waits until the records that this broker's leaders have now are committed or, if they cannot
+    /// be committed, copied to all running members of the ISR.
     async fn wait_for_followers(&self) {
         let partitions = self.services.replicas.partitions();
         let ends = Vec::from_iter(partitions.iter().map(|it| it.reader().log_end_offset()));
@@ -164,6 +167,7 @@ impl RunningBroker {
         lags.any(|lag| end - lag < offset)
     }
 
+    /// Predicts from the metadata what an append with acks=all to this partition would do.
     fn outcome_in(&self, name: &TopicPartition) -> AppendOutcome {
         let image = self.services.node.metadata.borrow().image.clone();
         let partition = image.partition(&name.topic, name.partition);

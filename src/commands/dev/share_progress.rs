@@ -53,6 +53,7 @@ pub(super) async fn finished(
     Ok(Some(offsets.collect()))
 }
 
+/// Reads the state of a share group in these partitions from the share coordinators.
 async fn read(
     cluster: &Cluster,
     group: &Arc<str>,

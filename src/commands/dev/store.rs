@@ -1,4 +1,8 @@
-//! Deletes the remote segments of a cluster whose data is given up, which no node would do later.
+//! Deletes the remote segments of a cluster that is reset or ends, which no node would do later.
+//!
+//! The owner is an object in the store that names the cluster that uses it. It lists the places of
+//! that cluster's brokers: fingerprints of their metadata directories, which distinguish the data
+//! from a copy of it. To release a store is to make it usable for the next cluster.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -18,8 +22,10 @@ use barnabas_tiered_storage::owner::{Clusters, Fingerprint};
 use barnabas_tiered_storage::owner::{OWNER_KEY, Owner, Usage};
 use barnabas_tiered_storage::store;
 
+/// The time limit of one operation on the store.
 const TIME_MAX: Duration = Duration::from_secs(10);
-/// After an upgrade or a take-over, the brokers enter their places in their next round.
+/// How long to wait for the owner to list any place. After an upgrade or a take-over, the brokers
+/// add their places only in their next periodic round.
 const ROUND_MAX: Duration = Duration::from_secs(32);
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
@@ -44,12 +50,13 @@ pub(super) struct Store {
     /// With a given id, the store may be that of a real cluster, so its objects stay.
     has_random_id: bool,
     /// The places of the brokers that this process has run since the store was last released. They
-    /// show which marks are from this data, and not from a copy of it or from its original.
+    /// show whether the owner was written by this data, and not by a copy of it or by its original.
     places: Vec<Fingerprint>,
-    /// The directory with the owner of a local store. It tells a moved store, which may return with
-    /// marks that lock the next cluster out, from one that a test has emptied.
+    /// The open directory that contains the owner of a local store. It distinguishes a store that
+    /// was moved, whose owner may return and lock the next cluster out, from one that a test has
+    /// emptied.
     owner_dir: Option<Arc<File>>,
-    /// Whether the cluster may have had a tiered topic in that time.
+    /// Whether the cluster may have had a tiered topic since the store was last released.
     pub(super) is_used: bool,
 }
 
@@ -68,7 +75,8 @@ impl Store {
         })
     }
 
-    /// Must be called before the data of the broker is removed.
+    /// Records the place of a broker, and opens `owner_dir`. It must be called before the data of
+    /// the broker is removed.
     pub(super) async fn add_broker(&mut self, config: &BrokerConfig) {
         if let Some(directory) = config.metadata_dir() {
             let find = move || Fingerprint::find(directory.as_ref(), "").ok();
@@ -109,7 +117,8 @@ impl Store {
         Ok(())
     }
 
-    /// A cluster without tiered topics does not depend on its store.
+    /// Runs `requests` with a time limit. A failure is ignored unless the cluster may have had
+    /// tiered topics, since otherwise it does not depend on its store.
     async fn ask<T: Default>(
         &self,
         requests: impl Future<Output = Result<T, String>>,
@@ -124,6 +133,8 @@ impl Store {
         }
     }
 
+    /// Deletes the objects of a cluster with a generated id. With a given id, it keeps them, and
+    /// only resets the owner to unused.
     async fn release_if_own(&self) -> Result<(), String> {
         let Some((objects, owner)) = self.open().await? else {
             return Ok(());
@@ -162,7 +173,9 @@ impl Store {
             .map(|it| (objects, it)))
     }
 
-    /// Returns false for a store that a cluster with a given id has never written to, if the next one can do without a take-over.
+    /// Whether this data may release the store. Returns false if there is nothing to release: a
+    /// cluster with a given id has never written to the store, and the next one needs no take-over.
+    /// Fails if a copy of the data, or its original, may need the store.
     fn is_own(&self, owner: &Owner) -> Result<bool, &'static str> {
         let is_named = self
             .places
@@ -180,6 +193,8 @@ impl Store {
     }
 }
 
+/// Whether the owner is gone from its path, but still exists in the directory that was opened
+/// earlier.
 fn is_moved(owner_dir: &File, location: &StoreLocation) -> bool {
     let StoreLocation::Directory(root) = location else {
         return false;
@@ -188,6 +203,7 @@ fn is_moved(owner_dir: &File, location: &StoreLocation) -> bool {
     !Disk.exists(&owner) && owner.file_name().is_some_and(|it| owner_dir.has_entry(it))
 }
 
+/// Deletes the objects of this cluster's topics, and then the owner.
 async fn delete_objects(objects: &Objects, cluster_id: &str) -> Result<(), String> {
     let listed = objects.0.list("").await.map_err(|it| it.to_string())?;
     let mut by_topic: BTreeMap<&str, Vec<String>> = BTreeMap::new();

@@ -15,7 +15,8 @@ use barnabas_os::clock_jumps;
 
 const LOGGER: &str = "barnabas::dev::control::clock";
 
-/// 50 years. A timestamp of today stays positive when it is moved back that far.
+/// The most that the clock can advance between two resets: 50 years. A current timestamp stays
+/// positive when it is moved back that far.
 const TOTAL_MS_MAX: i64 = 50 * 365 * 24 * 3_600_000;
 
 pub(super) fn routes() -> Vec<Route> {

@@ -1,4 +1,5 @@
-//! `/faults` adds, lists and deletes the rules for the requests of clients.
+//! `/faults` adds, lists and deletes faults: rules that delay, throttle, fail or disconnect the
+//! matching requests of clients.
 
 use std::sync::Arc;
 
@@ -29,6 +30,7 @@ pub(super) fn routes() -> Vec<Route> {
     ]
 }
 
+/// A fault as a test defines it: which requests it matches, and what it does to them.
 #[derive(Deserialize, Serialize)]
 #[serde(deny_unknown_fields)]
 struct RuleBody {
@@ -48,6 +50,7 @@ struct RuleBody {
     disconnect: Option<Disconnect>,
 }
 
+/// A fault in a response: its rule, and how many requests it has skipped and affected.
 #[derive(Serialize)]
 struct Fault {
     id: FaultId,

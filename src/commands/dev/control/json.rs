@@ -12,7 +12,7 @@ use super::error::ApiError;
 
 /// The largest body of a request.
 const BODY_BYTES_MAX: usize = 64 << 10;
-/// The most objects and arrays around a value.
+/// The deepest nesting of objects and arrays in a body.
 const DEPTH_MAX: usize = 16;
 const BYTE_ORDER_MARK: &[u8] = "\u{feff}".as_bytes();
 
@@ -53,7 +53,8 @@ impl<T: Serialize> IntoResponse for Json<T> {
     }
 }
 
-/// For routes without a body. Otherwise `DELETE /faults` with `{"id":1}` would delete all rules.
+/// Refuses a request with any field in its body, for routes that take no body. Otherwise `DELETE
+/// /faults` with `{"id":1}` would delete all rules.
 pub(super) async fn refuse_fields(request: Request) -> Result<Request, ApiError> {
     let (head, body) = request.into_parts();
     parse::<Empty>(&read(body).await?)?;
@@ -95,7 +96,9 @@ fn parse<T: DeserializeOwned>(body: &[u8]) -> Result<T, ApiError> {
         return Err(ApiError::invalid(message));
     }
     serde_json::from_slice(body).map_err(|error| {
-        // For a number or a boolean in place of a name, the parser reports an error of the syntax.
+        // For a number or a boolean in place of the name of an enum variant, serde_json reports a
+        // syntax error. If the body is valid JSON, converting it from a `Value` gives a clearer
+        // message.
         let value = serde_json::from_slice(body)
             .ok()
             .filter(|_| error.is_syntax());

@@ -136,6 +136,7 @@ async fn advertise(
     let host = host.as_deref().map(parse_host).transpose();
     let host = host.map_err(|why| ApiError::invalid(format_args!("host: {why}")))?;
     let brokers = cluster.ports.brokers.len();
+    // Both the number of ports and the number of distinct ports must equal that of the brokers.
     let counts = |ports: &Vec<_>| [ports.len(), BTreeSet::from_iter(ports).len()];
     if ports.as_ref().is_some_and(|it| counts(it) != [brokers; 2]) {
         let message =

@@ -147,6 +147,8 @@ fn parse_query(text: &str) -> Result<Query, String> {
     Ok(query)
 }
 
+/// Decodes and parses the value of a query parameter into `field`. The error completes the sentence
+/// "the parameter X ...".
 fn set<T: FromStr>(field: &mut Option<T>, value: &str) -> Result<(), &'static str> {
     let value = percent_decode(value).ok_or("is not percent-encoded UTF-8")?;
     let value = value.parse().map_err(|_| "is not a number in its range")?;

@@ -33,8 +33,10 @@ struct Reset {
 #[derive(Default, Deserialize)]
 #[serde(rename_all = "lowercase")]
 enum Mode {
+    /// Restarts the cluster with empty directories.
     #[default]
     All,
+    /// Deletes only the records, and keeps clients connected.
     Records,
 }
 

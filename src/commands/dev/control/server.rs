@@ -51,7 +51,8 @@ pub(crate) struct ControlServer {
 }
 
 impl ControlServer {
-    /// Takes the port. Requests may have one of `own_names` as their host.
+    /// Binds the port without listening on it yet. The `Host` header of a request may be one of
+    /// `own_names`, or the host of `given`.
     pub(crate) async fn bind(given: &HttpAddress, mut own_names: Vec<String>) -> io::Result<Self> {
         let socket = HttpServer::bind(given).await?;
         own_names.push(given.host.clone());
@@ -80,7 +81,8 @@ impl ControlServer {
         }
     }
 
-    /// Returns the routes of the console, and the guard of the whole port.
+    /// Returns the routes of the console, and the guard that checks the `Host` and browser headers
+    /// of all requests on this port.
     fn console(&self, cluster: &Arc<Cluster>) -> io::Result<(Router, Guard)> {
         let settings = PortSettings::new(cluster.broker_config(), self.address.ip());
         let mut settings = settings.map_err(|why| io::Error::other(why.message))?;
@@ -101,7 +103,8 @@ impl ControlServer {
     pub(crate) fn serve(self, cluster: Arc<Cluster>) -> io::Result<HttpServer> {
         let mut router = router(PREFIX);
         let (console, guard) = self.console(&cluster)?;
-        // The port opens when the cluster is ready. It stays so while a test stops nodes.
+        // The health checks always succeed: the port opens only when the cluster is ready, and it
+        // still counts as ready while a test stops nodes.
         for question in [Question::Live, Question::Ready] {
             let answer = async move || Answer::unless(question, Vec::new()).to_string();
             router = router.route(question.path(), get(answer));
@@ -117,6 +120,8 @@ impl ControlServer {
     }
 }
 
+/// Builds the router of all routes under `prefix`. A route refuses a query unless it reads one, and
+/// a body with fields unless its method is POST.
 fn router(prefix: &str) -> Router<Arc<Cluster>> {
     let mut router = Router::new();
     for route in routes() {
@@ -135,7 +140,8 @@ fn router(prefix: &str) -> Router<Arc<Cluster>> {
     router
 }
 
-/// Refuses even the page of the console, because this API has no logins.
+/// Refuses requests that come from a web page, even from that of the console, because this API has
+/// no authentication.
 async fn refuse_pages(guard: State<Guard>, request: Request, next: Next) -> impl IntoResponse {
     let (head, body) = request.into_parts();
     let response = match guard.check(&head, Pages::None) {

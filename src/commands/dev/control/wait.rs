@@ -26,6 +26,7 @@ const TIMEOUT_MS_MAX: u64 = 600_000;
 /// get a connection.
 const WAITS_MAX: usize = 32;
 
+/// Has one permit for each wait that may run.
 static WAITS: Semaphore = Semaphore::const_new(WAITS_MAX);
 
 pub(super) fn routes() -> Vec<Route> {
@@ -40,6 +41,9 @@ struct Wait {
     condition: Condition,
 }
 
+/// What a test waits for: a group has committed all records of some topics, a group has finished
+/// its rebalance, a topic has `count` readable records, or an injected fault has affected `count`
+/// requests.
 #[derive(Deserialize)]
 #[serde(tag = "for", rename_all = "lowercase", deny_unknown_fields)]
 enum Condition {
@@ -124,6 +128,7 @@ impl Condition {
                 let consumed = Consumed::new(group.into(), topics);
                 match retry(limit, || consumed.check(cluster, false)).await {
                     Ok(()) => Ok(()),
+                    // One last check counts the whole lag for the error.
                     Err(_) => retry(Duration::ZERO, || consumed.check(cluster, true)).await,
                 }
             }
