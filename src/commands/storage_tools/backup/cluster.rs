@@ -1,4 +1,8 @@
 //! Restores the whole cluster, beginning with the controller on which the command runs.
+//!
+//! A cut is one restore point of the backup: the metadata and the extent of each log at one time. A
+//! `Founding` is the plan for creating a new cluster from a cut. A rehearsal creates a cluster that
+//! never writes to the store.
 
 use std::collections::BTreeSet;
 
@@ -88,6 +92,8 @@ pub(super) async fn restore(args: &RestoreArgs) -> Result<(), String> {
     Ok(())
 }
 
+/// Derives the voters and the brokers of the new cluster from the arguments and this node's
+/// options.
 fn layout(args: &RestoreArgs, config: &BrokerConfig, cut: &Cut) -> Result<Layout, String> {
     if !config.roles.controller {
         return Err("process.roles lacks the role controller: restore on one controller, and start the brokers empty".to_owned());
@@ -125,7 +131,9 @@ fn layout(args: &RestoreArgs, config: &BrokerConfig, cut: &Cut) -> Result<Layout
     })
 }
 
-/// The restored metadata replaces that of all voters, so none may belong to a running cluster.
+/// Fails if this node's options or directories do not allow the restore, or if another voter or the
+/// former cluster still runs. The restored metadata replaces that of all voters, so none of them
+/// may belong to a running cluster.
 async fn check_node(
     source: &Source<'_>,
     Founding { image, cut, .. }: &Founding,
@@ -210,7 +218,8 @@ fn describe(
     )
 }
 
-/// Partitions on a broker that never starts stay offline.
+/// Warns of brokers that are neither former brokers nor voters. Partitions on a broker that never
+/// starts stay offline.
 fn warn_of_new_brokers(cut: &Cut, layout: &Layout) {
     let former = Layout::brokers_of(&cut.image().unwrap_or_default());
     let mut new = layout.brokers.clone();
@@ -224,6 +233,8 @@ fn warn_of_new_brokers(cut: &Cut, layout: &Layout) {
     }
 }
 
+/// Warns of topics that get fewer replicas than they had, or that were being restored at the time
+/// of the cut.
 fn warn_of_topics(cut: &Cut, layout: &Layout) {
     let saved = cut.image().unwrap_or_default();
     let count = layout.brokers.len();

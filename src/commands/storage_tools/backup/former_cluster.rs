@@ -1,4 +1,5 @@
-//! Finds out whether the cluster of a backup still runs, before a restore takes its store.
+//! Finds out whether the cluster of a backup still runs, before a restore takes its store. A cut is
+//! one restore point of the backup, and its writer is the broker process that has saved it.
 
 use std::io::ErrorKind;
 use std::time::Duration;
@@ -15,7 +16,9 @@ use barnabas_protocol::process_check::Route;
 
 const CLIENT_ID: &str = "barnabas-restore";
 pub(super) const PROBE_TIMEOUT: Duration = Duration::from_secs(2);
+/// The longest time for which the store is watched for a new cut.
 const WATCH_MS_MAX: i64 = 60_000;
+/// The interval at which the store is checked during that time.
 const WATCH_STEP: Duration = Duration::from_secs(1);
 
 /// Fails if there is proof that the former cluster still runs. A suspicion is not enough: after a

@@ -1,5 +1,8 @@
 //! `barnabas restore` and `barnabas backup`.
 //!
+//! A cut is one restore point of the backup: the metadata and the extent of each log at one time.
+//! In an incomplete cut, some partitions are older than the others.
+//!
 //! - `source`: opens the backup, and chooses and checks a cut
 //! - `cluster`: restores the whole cluster
 //! - `former_cluster`: checks that the cluster of the backup has stopped
@@ -23,7 +26,8 @@ use barnabas_backup::restoring::Selection;
 use barnabas_tool_support::output::print_error;
 use barnabas_tool_support::tool::run_to_end;
 
-/// A failover leaves incomplete cuts for less than this time.
+/// The backup has stalled if it has saved only incomplete cuts for longer than this. A failover
+/// causes such cuts for a shorter time.
 const STALL_MS: i64 = 60_000;
 
 /// The backup, and the cut in it.
@@ -90,6 +94,8 @@ pub fn run(BackupCommand::Verify(args): &BackupCommand) -> ExitCode {
     run_to_end(async { exit_code(Box::pin(verify(args)).await) })
 }
 
+/// `barnabas backup verify`: downloads and checks the chosen cut, and fails if the backup has
+/// stalled.
 async fn verify(args: &SourceArgs) -> Result<(), String> {
     let mut source = Source::open(args, None).await?;
     let cut = source.choose().await?;

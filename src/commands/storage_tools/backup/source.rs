@@ -1,5 +1,7 @@
 //! Opens the backup, and chooses a cut. If objects of that cut are missing or damaged, it searches
 //! for an older cut that is intact.
+//!
+//! A cut is one restore point of the backup. The catalog is the listing of the backup's objects.
 
 use std::sync::Arc;
 
@@ -21,13 +23,16 @@ use barnabas_tiered_storage::store;
 /// Without `--execute`, a backup up to this size is downloaded to check it. Of a larger one, only
 /// the names and sizes of its objects are checked.
 const PLAN_BYTES_MAX: i64 = 1 << 30;
+/// The search for a cut prints a line of progress after this many cuts.
 const CUTS_FOR_A_LINE: u32 = 200;
 
+/// An opened backup, with the arguments that select a cut in it.
 pub(super) struct Source<'a> {
     args: &'a SourceArgs,
     /// The topic of `--topic`, or `None` for the whole cluster.
     topic: Option<&'a str>,
     pub(super) config: BrokerConfig,
+    /// The location of the store, for messages.
     pub(super) store: String,
     pub(super) archive: Archive,
     pub(super) catalog: Catalog,
@@ -55,6 +60,7 @@ impl<'a> Source<'a> {
         })
     }
 
+    /// The cuts that the arguments allow, in the order of preference.
     pub(super) fn choices(&self) -> Vec<CutName> {
         self.catalog
             .choices(self.args.at, self.args.allow_incomplete)
@@ -97,7 +103,8 @@ impl<'a> Source<'a> {
         })
     }
 
-    /// Returns `None` for a cut that lacks the topic.
+    /// Reads a cut, and checks in the catalog that its objects exist. Returns `None` for a cut that
+    /// lacks the topic.
     async fn read_cut(&self, name: CutName) -> Result<Option<Cut>, Fault> {
         let cut = self.archive.read_cut(name).await?;
         let selection = Selection::new(&cut, self.topic);
@@ -113,6 +120,7 @@ impl<'a> Source<'a> {
         Ok(Some(cut))
     }
 
+    /// Downloads and checks all objects of a selection, and discards their contents.
     pub(super) async fn read_all(&self, selection: &Selection<'_>) -> Result<(), Fault> {
         let (nowhere, _) = mpsc::channel(1);
         selection
@@ -139,7 +147,8 @@ impl<'a> Source<'a> {
         Ok(is_small)
     }
 
-    /// A restore leaves remote segments where they are, and reads them only if that takes little time.
+    /// Downloads and checks the remote segments of a cut if they are small. A restore leaves them
+    /// where they are, so it would not read them otherwise.
     pub(super) async fn check_small_segments(&self, cut: &Cut) -> Result<(), Fault> {
         let selection = Selection::new(cut, self.topic);
         let (nowhere, _) = mpsc::channel(1);
@@ -151,7 +160,7 @@ impl<'a> Source<'a> {
             .await
     }
 
-    /// The last lines of a plan that is not carried out.
+    /// Checks a small backup by reading it, and returns the last lines of the output of a dry run.
     pub(super) async fn conclude(&mut self, cut: &Cut) -> Result<String, String> {
         let checked = match self.read_if_small(cut).await {
             Ok(true) => "The objects were read, and are intact.",

@@ -21,6 +21,7 @@ pub(super) fn parse_time(text: &str) -> Result<i64, String> {
 
 fn time_ms(text: &str) -> Option<i64> {
     let Some((date, rest)) = text.trim().split_once(['T', ' ']) else {
+        // Milliseconds since 1970 have 13 digits, which excludes a time in seconds.
         return text.parse().ok().filter(|_| text.len() == 13);
     };
     let (time, zone) = rest.split_at(rest.find(['Z', '+', '-']).unwrap_or(rest.len()));
@@ -76,7 +77,8 @@ pub(super) fn offsets(logs: &[&SavedLog]) -> String {
     .to_owned()
 }
 
-/// Prints the first and the last step of a download, and one every few seconds.
+/// Returns a callback for the bytes done and the total bytes of a download. It prints the first and
+/// the last step, and one every few seconds.
 pub(super) fn progress(verb: &'static str) -> impl Fn(i64, i64) + Sync {
     let printed = Mutex::new(None);
     move |done, total| {
@@ -93,7 +95,7 @@ pub(super) fn progress(verb: &'static str) -> impl Fn(i64, i64) + Sync {
     }
 }
 
-/// The exit code has the result even if the reader has closed the pipe.
+/// Prints a line, and ignores a closed pipe, since the exit code still reports the result.
 pub(super) fn print(text: &str) {
     let _ = writeln!(std::io::stdout(), "{text}");
 }

@@ -1,5 +1,8 @@
 //! Restores one topic into a running cluster: creates it closed to producers, sends the saved batches to
 //! its leaders, and gives it its own options last.
+//!
+//! A cut is one restore point of the backup. The topic is closed by temporary options, with which
+//! it accepts no batch from a producer and deletes nothing.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -25,7 +28,7 @@ use barnabas_protocol::error::ErrorCode;
 use barnabas_protocol::records::any_batch::AnyBatches;
 use barnabas_protocol::records::checksum::crc32c;
 
-/// How long a partition may lack a leader or its followers.
+/// How long an append is retried while its partition lacks a leader or its followers.
 const PATIENCE: Duration = Duration::from_secs(60);
 
 pub(super) async fn restore(args: &RestoreArgs, topic: &str) -> Result<(), String> {
@@ -87,6 +90,7 @@ pub(super) async fn restore(args: &RestoreArgs, topic: &str) -> Result<(), Strin
     Ok(())
 }
 
+/// Why loading has failed: the backup cannot be read, or the cluster refuses the batches.
 enum Failure {
     Backup(Fault),
     Cluster(String),
@@ -99,7 +103,9 @@ struct NewLogs<'a> {
     name: &'a str,
     admin: Admin,
     cluster: Cluster,
+    /// The id of the topic; `None` until it exists.
     id: Option<TopicId>,
+    /// The id of the leader, by partition index.
     leaders: BTreeMap<i32, i32>,
 }
 
@@ -154,12 +160,14 @@ impl<'a> NewLogs<'a> {
         Ok(())
     }
 
+    /// Whether the cluster still has the saved topic itself, with the same name and id.
     async fn has_original(&mut self, topic: &str, id: TopicId) -> bool {
         let found = self.admin.metadata(Some(&[topic])).await;
         found.is_ok_and(|it| it.topics.iter().any(|it| TopicId::from(it.id) == id))
     }
 
-    /// The topic as it is created, and its saved options.
+    /// Returns the topic as it is to be created, with the options that close it, and the saved
+    /// options that it gets at the end.
     fn plan(&self, selection: &Selection<'_>) -> Result<(NewTopic, Options), String> {
         let image = selection.cut.image().map_err(|why| why.to_string())?;
         let saved = &selection.logs[0].partition;
@@ -167,7 +175,8 @@ impl<'a> NewLogs<'a> {
         let mut own = own.map(|it| Options::clone(it)).unwrap_or_default();
         own.retain(|name, _| !name.ends_with(".replication.throttled.replicas"));
         let mut options = own.clone();
-        // These must not exceed the retention of the whole log, or differ from it without uploads.
+        // Leave out, until the end, the options that would conflict with the temporary retention: a
+        // local retention must not exceed that of the whole log, or differ from it without uploads.
         options.retain(|name, value| !is_deferred(name, value));
         options.extend(
             closing_options(selection.cut.name(), &saved.name).map(|it| (it.0.to_owned(), it.1)),
@@ -212,8 +221,10 @@ impl<'a> NewLogs<'a> {
             ))
     }
 
+    /// Creates the closed topic, or only validates that in a dry run.
     async fn create(&mut self, new: NewTopic, is_executed: bool) -> Result<(), String> {
-        // A user who may not append must not leave a closed topic behind.
+        // An empty append tests the permission first, so that a user who lacks it does not leave a
+        // closed topic behind.
         let probe = self
             .cluster
             .call(Target::Any, &Append::default().to_request())
@@ -236,6 +247,8 @@ impl<'a> NewLogs<'a> {
         )
     }
 
+    /// Streams the saved batches from the store to the leaders, remote segments first. Then it
+    /// sends each partition its start and end offset.
     async fn load(
         &mut self,
         source: &Source<'_>,
@@ -290,6 +303,7 @@ impl<'a> NewLogs<'a> {
         Ok(())
     }
 
+    /// Sends one append to the leader of its partition, and retries while the leader changes.
     async fn append(&mut self, mut append: Append) -> Result<(), Failure> {
         let mut retries = Retries::new(PATIENCE);
         let mut why = "it has no leader".to_owned();
@@ -326,7 +340,7 @@ impl<'a> NewLogs<'a> {
         )))
     }
 
-    /// Gives the topic its saved options.
+    /// Opens the topic to producers, by replacing the temporary options with the saved ones.
     async fn open(&mut self, saved: &Options) -> Result<(), String> {
         let mut values = BTreeMap::from(options_while_restored(0).map(|it| (it.0, None)));
         values.extend(
@@ -342,14 +356,18 @@ impl<'a> NewLogs<'a> {
     }
 }
 
+/// The temporary options that close the topic. They contain a checksum of the cut and the source
+/// topic, by which a repeated command recognizes its own unfinished topic.
 fn closing_options(cut: CutName, topic: &str) -> [(&'static str, String); 4] {
     options_while_restored(crc32c(format!("{cut} {topic}").as_bytes()))
 }
 
+/// Whether a saved option is set only at the end of the restore.
 fn is_deferred(name: &str, value: &str) -> bool {
     name == "remote.log.copy.disable" || (name == "local.retention.ms" && value == "-1")
 }
 
+/// The outcome of a call about one thing. `failure` is the beginning of the error message.
 fn only<T>(outcomes: Result<Vec<Outcome<T>>, ClientError>, failure: &str) -> Result<T, String> {
     let outcome = outcomes
         .map_err(|why| format!("{failure}: {why}"))?

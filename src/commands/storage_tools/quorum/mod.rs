@@ -68,7 +68,7 @@ pub fn run(command: QuorumCommand) -> ExitCode {
     }
 }
 
-/// The error is the text for the operator.
+/// Runs a subcommand. The error is the message for the operator.
 fn execute(command: QuorumCommand) -> Result<(), String> {
     match command {
         QuorumCommand::Describe { dirs } => describe(&dirs),
@@ -157,7 +157,8 @@ fn rebuild(args: RebuildArgs) -> Result<(), String> {
     Ok(())
 }
 
-/// The directories that may have partitions, each with its node.
+/// The directories that may have partitions, each with the id of its node: those of the copies, and
+/// the data directories of this node.
 fn log_dirs<'a>(
     config: &BrokerConfig,
     copies: impl Iterator<Item = &'a NamedCopy>,
@@ -173,7 +174,7 @@ fn log_dirs<'a>(
     named.chain(own).collect()
 }
 
-/// The absolute data directory, for which the directory of its metadata log may stand.
+/// The absolute path of a data directory. `path` may also name the metadata log directory in it.
 fn data_dir(path: &Path) -> PathBuf {
     let path = Disk.canonical(path).unwrap_or_else(|_| Disk.absolute(path));
     match path.parent().filter(|_| path.ends_with(log_name())) {
@@ -186,7 +187,9 @@ fn log_name() -> String {
     format!("{CLUSTER_METADATA_TOPIC}-0")
 }
 
-/// Reads each directory once. A mistyped path must not pass for an empty copy.
+/// Reads the copy of the metadata in each directory, ignoring duplicates. A directory that is
+/// missing, or has files but no metadata log, is an error, so that a mistyped path does not pass
+/// for an empty copy.
 fn read_existing(paths: &[PathBuf]) -> Result<Vec<NamedCopy>, String> {
     let mut copies: Vec<NamedCopy> = Vec::new();
     for dir in paths.iter().map(|path| data_dir(path)) {
@@ -215,6 +218,8 @@ fn read_copy(dir: PathBuf) -> Result<NamedCopy, String> {
     })
 }
 
+/// The cluster id on which all copies and the option `cluster.id` agree. Fails if they differ, or
+/// if none has an id.
 fn common_cluster_id(
     config: &BrokerConfig,
     chosen: &NamedCopy,

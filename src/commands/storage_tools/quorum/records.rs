@@ -12,6 +12,7 @@ use barnabas_metadata::names::CLUSTER_METADATA_TOPIC;
 /// Compares the chosen metadata with the logs in these directories of these nodes.
 pub(super) fn losses(chosen: &MetadataImage, dirs: &BTreeMap<PathBuf, NodeId>) -> String {
     let mut lines = Vec::new();
+    // The last leader epoch and the end offset of each replica that was found.
     let mut ends = BTreeMap::new();
     for (dir, node) in dirs {
         let logs = stored_logs(dir).unwrap_or_else(|fault| {
@@ -39,6 +40,7 @@ pub(super) fn losses(chosen: &MetadataImage, dirs: &BTreeMap<PathBuf, NodeId>) -
             }
         }
     }
+    // The topics with a replica that is in none of the directories.
     let mut unseen = Vec::new();
     for topic in chosen.topics.sorted() {
         for (index, partition) in &topic.partitions {

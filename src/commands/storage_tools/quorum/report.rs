@@ -114,6 +114,7 @@ pub(super) fn plan(rebuild: &Rebuild<'_>, dir: &Path) -> String {
 /// One line for each kind of metadata in which `chosen` differs from `other`.
 fn differences(other: &MetadataImage, chosen: &MetadataImage) -> Vec<String> {
     let changes = Changes::between(other, chosen);
+    // Topics that only the chosen copy has, and which return if the other has deleted them.
     let mut returning = Vec::new();
     let mut lost = Vec::new();
     let mut outdated = Vec::new();

@@ -100,8 +100,8 @@ pub(super) fn run(config: &BrokerConfig, call: &Call) -> Result<(), String> {
     Ok(())
 }
 
-/// Whether the levels of this node become those of a cluster with other nodes. A node that is alone
-/// turns streams groups on by itself.
+/// Whether this node's feature levels become those of a new cluster with other nodes. A node that
+/// is alone turns streams groups on by itself.
 fn founds_cluster_with_others(config: &BrokerConfig, call: &Call, voters: &[Voter]) -> bool {
     let has_others = !config.roles.broker || voters.len() > 1 || config.voters.len() > 1;
     config.roles.controller && has_others && !call.has("--no-initial-controllers")
@@ -131,8 +131,8 @@ fn parse_level(text: &str) -> Result<(&str, i16), String> {
     }
 }
 
-/// The voters in the arguments. None if the options of the node name the voters, or if the node
-/// joins an existing cluster.
+/// The voters that the arguments name. The list is empty if the options of the node name the
+/// voters, or if the node joins an existing cluster.
 fn initial_voters(config: &BrokerConfig, call: &Call) -> Result<Vec<Voter>, String> {
     let listed = call.value("--initial-controllers");
     let is_standalone = call.has("--standalone");
@@ -292,7 +292,8 @@ fn feature_levels(
     for feature in &FEATURES {
         let name = feature.name;
         let default = if name == SHARE_VERSION && has_default_release {
-            // As in a cluster that formats itself. Kafka 4.1 supports the level.
+            // Share groups are on by default, as in a cluster that formats itself. Kafka 4.1
+            // supports this level.
             1
         } else {
             feature.default_level(version)
@@ -310,7 +311,7 @@ fn feature_levels(
                 least.0
             )));
         }
-        // The snapshot with the voters has the level of this feature.
+        // The level of `kraft.version` is stored in the snapshot with the voters instead.
         if name != KRAFT_VERSION {
             levels.push((name, level));
         }
@@ -388,10 +389,12 @@ pub(super) fn directories(config: &BrokerConfig) -> Vec<String> {
     directories
 }
 
+/// Formats a message as Kafka's tool prints an `IllegalArgumentException`.
 fn illegal_argument(message: impl Into<String>) -> String {
     Exception::illegal_argument(message).to_string()
 }
 
+/// Formats a message as Kafka's tool prints a `RuntimeException`.
 fn runtime_error(message: impl Into<String>) -> String {
     Exception::new("java.lang.RuntimeException", message).to_string()
 }

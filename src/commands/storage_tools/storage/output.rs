@@ -11,6 +11,8 @@ pub(super) fn print_line(line: &str) {
     let _ = writeln!(std::io::stdout().lock(), "{line}");
 }
 
+/// Prints an error and returns the exit code of a failure. The prefix `error:` is added only when
+/// the tool runs under its short name, not as Kafka's script.
 pub(super) fn fail(message: &str) -> ExitCode {
     if outcome::is_plain() {
         // A configuration has a line for each of its mistakes.
@@ -21,6 +23,7 @@ pub(super) fn fail(message: &str) -> ExitCode {
     ExitCode::FAILURE
 }
 
+/// Prints indented lines under a heading, which is `one` for a single line and `several` for more.
 pub(super) fn print_list(one: &str, several: &str, lines: &[String]) {
     if lines.is_empty() {
         return;

@@ -89,6 +89,7 @@ fn parse_fields(list: &str) -> Result<BTreeMap<&str, &str>, String> {
         .ok_or("Expected configuration string to start with [")?
         .strip_suffix(']')
         .ok_or("Expected configuration string to end with ]")?;
+    // After a comma in a password, its rest looks like a field, so errors must not quote it.
     let mut follows_password = false;
     let fields = list.trim_end_matches(',').split(',').map(|field| {
         let shown = if follows_password { "[hidden]" } else { field };

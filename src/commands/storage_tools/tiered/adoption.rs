@@ -1,5 +1,8 @@
 //! Decides which unlisted segments belong to the log of a partition, and where that log starts.
 //!
+//! A segment is *listed* if `__remote_log_metadata` has a record of it, and *unlisted* if it exists
+//! only in the store. To *adopt* it is to add such records.
+//!
 //! A restored cluster uses the same leader epochs as its original did, so equal epochs do not prove
 //! that a segment and a log have equal records. Where the log can be read, the last batch that both
 //! should have is compared instead. A segment that ends beyond the log can be adopted only after a
@@ -23,12 +26,14 @@ use barnabas_tiered_storage::list::state::RemoteSegment;
 use barnabas_tiered_storage::objects::{self, INDEXES, LOG, MANIFEST};
 use barnabas_tiered_storage::reach::LogBounds;
 
+/// The number of manifests that are downloaded concurrently.
 const MANIFESTS_AT_ONCE: usize = 16;
 
 /// What changes in one partition.
 pub(super) struct Adoption {
     pub(super) partition: TopicIdPartitionEntry,
     pub(super) log: LogBounds,
+    /// The unlisted segments to adopt, sorted by offset.
     pub(super) segments: Vec<RemoteSegment>,
     /// The segments that are already listed but end beyond the log, as after an interrupted
     /// adoption.
@@ -65,6 +70,7 @@ impl Adoption {
 #[derive(Default)]
 struct Found {
     segments: Vec<RemoteSegment>,
+    /// The complete segments that a copy of this cluster has uploaded, which are not adopted.
     of_other_cluster: Vec<RemoteSegment>,
     first_incomplete: Option<i64>,
 }
@@ -128,6 +134,8 @@ pub(super) async fn plan(survey: &mut Survey, args: &AdoptArgs) -> Result<Vec<Ad
     Ok(plan)
 }
 
+/// Reads the manifests among the unlisted objects of a partition, and keeps the segments whose log
+/// and index objects are complete.
 async fn read_manifests(
     survey: &Survey,
     partition: &TopicIdPartitionEntry,
@@ -156,6 +164,8 @@ async fn read_manifests(
     Ok(found)
 }
 
+/// Decides for one partition which of the `found` segments belong to its log, which the log has
+/// replaced with other records, and where the log must start.
 async fn plan_partition(survey: &mut Survey, key: Key, found: Found) -> Result<Adoption, String> {
     let partition = survey.logs[&key].entry(key);
     let log = survey.logs[&key].bounds.clone()?;
@@ -175,7 +185,9 @@ async fn plan_partition(survey: &mut Survey, key: Key, found: Found) -> Result<A
     let gone = BTreeSet::from_iter(gone.map(|it| it.segment));
     let is_stored = |it: &&RemoteSegment| !gone.contains(&it.id);
     let stored = Vec::from_iter(listed.map(|it| &**it).filter(is_stored).cloned());
+    // The offsets of the log that no stored segment has, so that its leader cannot serve them.
     let unreadable = log.holes(stored.iter());
+    // The listed segments with records that the log lacks.
     let hidden = Vec::from_iter(stored.iter().filter(|it| log.hidden(it).is_some()).cloned());
     let end = if found
         .segments
@@ -190,12 +202,15 @@ async fn plan_partition(survey: &mut Survey, key: Key, found: Found) -> Result<A
 
     let mut segments = Vec::new();
     let mut replaced = Vec::new();
+    // Whether the log's last batch equals that in a segment; `None` if no segment overlaps it.
     let mut last_batch = None;
     for segment in found
         .segments
         .into_iter()
         .filter(|it| it.offsets.end > log.start)
     {
+        // A segment belongs to the log if the last batch of their common offsets is equal in both.
+        // Where the log cannot serve that batch, the leader epochs decide.
         let shared = segment.offsets.start.max(log.start)..segment.offsets.end.min(end);
         let last = shared.end - 1;
         let belongs = if shared.is_empty() {
@@ -247,10 +262,12 @@ async fn plan_partition(survey: &mut Survey, key: Key, found: Found) -> Result<A
             .filter(|it| !is_uncertain || has_ended_epoch(it)),
     );
     let overlaps = |a: &Range<i64>, b: &Range<i64>| a.start < b.end && b.start < a.end;
+    // Never abandon a segment that may be the only copy of offsets that the log cannot serve.
     replaced.retain(|it| !unreadable.iter().any(|hole| overlaps(hole, &it.offsets)));
     segments.sort_by_key(|it| (it.offsets.start, it.offsets.end));
 
     let newer = Vec::from_iter(segments.iter().filter(|it| it.offsets.end > log.end));
+    // Whether the leader epoch has been raised by a rebuild since the segment was written.
     let is_outdone =
         |it: &&RemoteSegment| log.epoch_ends.contains_key(&after_rebuild(it.last_epoch()));
     // A log that continues after the newest segment discards its local records, so these do not

@@ -1,4 +1,5 @@
-//! Reads and changes `__remote_log_metadata` and the tiered topics, as a client of the cluster.
+//! Reads and changes `__remote_log_metadata` and the tiered topics, as a client of the cluster. In
+//! names, `list` stands for that topic, which lists the segments in the store.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -44,6 +45,7 @@ const EARLIEST_LOCAL: i64 = -4;
 
 pub(super) const READ_ONLY_OPTION: &str = "remote.log.storage.read.only";
 
+/// A partition by topic id and index.
 pub(super) type Key = (TopicId, i32);
 pub(super) type Logs = BTreeMap<Key, Log>;
 
@@ -121,6 +123,8 @@ impl ClusterClient {
         })
     }
 
+    /// Whether the cluster was created by `barnabas restore --rehearse`. It is known once the list
+    /// has been read.
     pub(super) fn is_rehearsal(&self) -> bool {
         self.list_id == Some(REHEARSAL_LIST_ID)
     }
@@ -162,6 +166,8 @@ impl ClusterClient {
         Ok(true)
     }
 
+    /// Applies the records of one partition of `__remote_log_metadata` to `list`, up to offset
+    /// `end`.
     async fn read_partition(
         &mut self,
         list: &mut WholeList,
@@ -260,6 +266,8 @@ impl ClusterClient {
         self.read_bound(logs, LATEST, |it| &mut it.end).await
     }
 
+    /// Asks the leaders for the offset at the ListOffsets `timestamp`, and stores it in the field
+    /// that `bound` selects.
     async fn read_bound(
         &mut self,
         logs: &mut Logs,
@@ -330,7 +338,8 @@ impl ClusterClient {
             .collect())
     }
 
-    /// The batch with an offset, which may first have to come from the store.
+    /// Fetches the batch that contains `offset`. It retries for a while, since the leader may first
+    /// have to download the batch from the store.
     pub(super) async fn batch_at(
         &mut self,
         log: &Log,
@@ -344,6 +353,7 @@ impl ClusterClient {
                 log.topic
             )
         };
+        // A limit of one byte returns only the first batch.
         let limits = FetchLimits {
             response_bytes: 1,
             partition_bytes: 1,

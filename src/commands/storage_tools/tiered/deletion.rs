@@ -1,4 +1,5 @@
-//! Decides which unlisted objects may be deleted, and deletes them.
+//! Decides which unlisted objects may be deleted, and deletes them. An object is unlisted if
+//! `__remote_log_metadata` has no current record of its segment.
 //!
 //! An unlisted object of an existing topic may be the only copy of its records, for example after
 //! `__remote_log_metadata` was lost. It is deleted only if that topic has recorded the deletion of
@@ -8,6 +9,7 @@ use super::cluster::Logs;
 use super::report::{Deletion, Presence, Report};
 use barnabas_tiered_storage::objects::{MANIFEST, Objects};
 
+/// Plans the deletion, and carries it out if `execute` is set. Fails if the report has problems.
 pub(super) async fn run(
     report: &Report,
     logs: &Logs,

@@ -1,5 +1,8 @@
 //! Carries out an adoption: adds the segments to `__remote_log_metadata`, and waits until the logs
 //! continue after them.
+//!
+//! A segment is *listed* once that topic has a record of it. A round is one run of a broker's
+//! periodic task for tiered storage.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -33,6 +36,7 @@ pub(super) async fn list_segments(
         .iter()
         .filter_map(|it| it.parse().ok())
         .fold(of_file.unsigned_abs(), u64::max);
+    // Wait for the longest interval between rounds that any broker has, up to an hour.
     let patience = WORK_TIME + Duration::from_millis(round_ms.min(3_600_000));
     let cluster = &mut survey.cluster;
     // If `__remote_log_metadata` is missing, the leader of a tiered partition creates it in its
@@ -63,6 +67,7 @@ pub(super) async fn list_segments(
         let index = list_partition_of(adoption.partition.key(), list_partitions);
         // The segments are listed from the oldest to the newest. A leader that sees only some of
         // them therefore never skips offsets.
+        // Each segment takes two records.
         for segments in adoption.segments.chunks(APPEND_RECORDS_MAX / 2) {
             let records = segments
                 .iter()
@@ -91,6 +96,7 @@ pub(super) async fn wait_for_leaders(
     let newest = plan.iter().filter_map(|it| Some((name(it), it.newest()?)));
     let mut waiting = BTreeMap::from_iter(newest);
     let deadline = clock::now() + patience;
+    // The logs that have reached the end offset with other records than those of the segment.
     let mut overtaken = 0;
     let mut ends = BTreeMap::new();
     while !waiting.is_empty() && clock::now() < deadline {

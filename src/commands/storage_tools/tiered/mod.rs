@@ -164,7 +164,7 @@ pub fn run(command: TieredCommand) -> ExitCode {
     })
 }
 
-/// The exit code has the verdict even if the reader has closed the pipe.
+/// Prints text, and ignores a closed pipe, since the exit code still reports the result.
 fn print(text: &str) {
     let _ = std::io::stdout().write_all(text.as_bytes());
 }

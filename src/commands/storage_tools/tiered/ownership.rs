@@ -1,4 +1,7 @@
 //! Makes the cluster the owner of the store, and removes the segments that the operator gives up.
+//!
+//! The owner is an object in the store. Its fencing token identifies a record in the owning
+//! cluster's `__remote_log_metadata`, which no other cluster has.
 
 use std::time::Duration;
 
@@ -12,7 +15,8 @@ use barnabas_tiered_storage::owner::{FencingToken, Owner, TOKEN_PARTITION, Usage
 const REPLACE_ATTEMPTS: usize = 20;
 const RETRY_DELAY: Duration = Duration::from_millis(200);
 
-/// Manifests come first, so that none describes a segment whose records are gone.
+/// The keys of all objects of the segments that are given up. Manifests come first, so that none
+/// describes a segment whose records are gone.
 fn keys_to_give_up(plan: &[Adoption]) -> Vec<String> {
     let mut keys = Vec::new();
     for suffix in objects::SUFFIXES.into_iter().rev() {
@@ -24,7 +28,8 @@ fn keys_to_give_up(plan: &[Adoption]) -> Vec<String> {
     keys
 }
 
-/// A later restore would otherwise adopt them as records of this cluster.
+/// Deletes the segments that are given up, because a later restore would otherwise adopt them as
+/// records of this cluster. `former` is the owner as the survey has read it.
 pub(super) async fn delete_given_up_segments(
     survey: &mut Survey,
     former: &Owner,
@@ -39,6 +44,8 @@ pub(super) async fn delete_given_up_segments(
     Ok(())
 }
 
+/// Writes a new fencing token to `__remote_log_metadata`, and replaces the owner object with one
+/// that has this token. `former` is the owner as the survey has read it.
 pub(super) async fn take_over(survey: &mut Survey, former: &Owner) -> Result<(), String> {
     let usage = match survey.cluster.find_list().await? {
         None => Usage::Unused,
@@ -53,7 +60,8 @@ pub(super) async fn take_over(survey: &mut Survey, former: &Owner) -> Result<(),
             })
         }
     };
-    // The brokers of this cluster may renew their mark meanwhile.
+    // The replacement fails if the owner object has changed since it was read. The brokers of this
+    // cluster may renew it meanwhile, so retry.
     for _ in 0..REPLACE_ATTEMPTS {
         let current = read_owner_again(survey, former).await?;
         let has_token = |it| survey.list.has_token(it);
@@ -72,7 +80,7 @@ pub(super) async fn take_over(survey: &mut Survey, former: &Owner) -> Result<(),
     ))
 }
 
-/// Fails if another cluster has written to the store since the survey.
+/// Reads the current owner. Fails if another cluster has written to the store since the survey.
 async fn read_owner_again(survey: &mut Survey, former: &Owner) -> Result<Owner, String> {
     let store = &survey.store;
     let current = Owner::read(&survey.objects).await;

@@ -1,4 +1,5 @@
-//! The result of a comparison, as text and as JSON.
+//! The result of a comparison, as text and as JSON. An object is *unlisted* if
+//! `__remote_log_metadata` has no current record of its segment.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -14,12 +15,13 @@ use barnabas_tiered_storage::comparison::{
 use barnabas_tiered_storage::reach::Cause;
 use barnabas_tool_support::columns::{Align, aligned};
 
-/// The number of objects with another layout that the text names.
+/// The most objects that belong to no segment which the text report names.
 const OTHER_KEYS_MAX: usize = 10;
 
 pub(super) struct Report {
     pub(super) store: String,
     pub(super) topics: Vec<TopicReport>,
+    /// The keys of the objects that belong to no segment.
     pub(super) other_objects: Vec<String>,
     /// What could not be read or done.
     pub(super) problems: Vec<String>,
@@ -36,12 +38,13 @@ pub(super) struct TopicReport {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Presence {
     Exists,
+    /// The cluster has no topic with this id.
     Unknown,
     /// ACLs may hide the topic from the client.
     Uncertain,
 }
 
-/// The unlisted objects that may go.
+/// The unlisted objects that may be deleted.
 #[derive(Default)]
 pub(super) struct Deletion {
     pub(super) keys: Vec<String>,

@@ -19,22 +19,28 @@ use barnabas_tool_support::output::print_error;
 
 const MOVE_DELAY_OPTION: &str = "remote.log.storage.move.delay.ms";
 
+/// What a command has read from the store and the cluster, and the result of comparing them.
 pub(super) struct Survey {
     pub(super) config: BrokerConfig,
     /// The URL of the store.
     pub(super) store: String,
     pub(super) objects: Objects,
     pub(super) cluster: ClusterClient,
+    /// The object that names the cluster which uses the store.
     pub(super) owner: Option<Owner>,
     pub(super) sizes: Sizes,
+    /// The segments that `__remote_log_metadata` lists.
     pub(super) list: WholeList,
+    /// Whether that topic exists.
     pub(super) has_list: bool,
     /// Whether another cluster with the same id has used the store last.
     pub(super) is_behind: bool,
-    /// Whether the cluster has moved, and the client may not read how long its brokers wait after that.
+    /// Whether the cluster has moved to other disks or machines, and the client lacks the
+    /// permission to read `remote.log.storage.move.delay.ms` from its brokers.
     pub(super) is_wait_unknown: bool,
     pub(super) logs: Logs,
     pub(super) topics: Vec<TopicReport>,
+    /// The keys of the objects that belong to no segment.
     pub(super) other_objects: Vec<String>,
     /// What could not be read.
     pub(super) problems: Vec<String>,
@@ -56,8 +62,9 @@ impl Survey {
                 .contains(&"true".to_owned()))
     }
 
-    /// Describes the store of a broker, if it is another. A copy of a store has the same owner, so only the
-    /// URL tells them apart.
+    /// Returns a problem if a broker uses another store than this command, or if that cannot be
+    /// checked. A copy of a store has the same owner, so only the URL distinguishes them. An
+    /// `--override` of the URL confirms that both are one store.
     pub(super) async fn other_store_of_brokers(
         &mut self,
         places: &Places,
@@ -102,7 +109,8 @@ impl Survey {
         }
     }
 
-    /// Why the cluster deletes nothing, although it is not behind the store.
+    /// The reason why the cluster must keep all objects although no other cluster has taken the
+    /// store over: it has moved, or a copy of it shares the store.
     pub(super) fn sharing(&self) -> Option<Sharing> {
         let owner = self.owner.as_ref().filter(|_| !self.is_behind)?;
         owner.clusters.sharing(Wait::now(&self.config))
@@ -118,6 +126,7 @@ impl Survey {
             && other.is_some_and(|it| segment.started_ms >= it.since_ms)
     }
 
+    /// Reads the store and the cluster, and compares them.
     pub(super) async fn take(places: &Places) -> Result<Self, String> {
         let (mut config, location) = places.broker.load()?;
         let objects = Objects(store::open_existing(&location, &config)?);
@@ -126,7 +135,8 @@ impl Survey {
         let owner = owner.map_err(|why| format!("{location} cannot be read: {why}"))?;
         let mut is_wait_unknown = false;
         if owner.as_ref().is_some_and(|it| it.clusters.other.is_some()) {
-            // The wait after a move lasts as long as any broker keeps it.
+            // Use the longest delay of any broker, since the wait after a move ends only with that
+            // one.
             let delays = cluster.broker_values(MOVE_DELAY_OPTION).await?;
             match delays.iter().filter_map(|it| it.parse().ok()).max() {
                 Some(longest) => config.remote_log_storage_move_delay_ms = longest,

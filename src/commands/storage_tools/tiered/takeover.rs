@@ -1,5 +1,8 @@
 //! `barnabas tiered adopt` and `take-over`: print the plan, and carry it out. Each step can be repeated,
 //! and the store changes its owner last.
+//!
+//! To adopt a segment is to add it to `__remote_log_metadata`, so that brokers serve it again. The
+//! *listed* segments are those that this topic has.
 
 use super::adoption::{self, Adoption};
 use super::cluster::READ_ONLY_OPTION;
@@ -19,7 +22,7 @@ pub(super) enum Goal {
     TakeOver,
 }
 
-/// Returns whether the plan has no problem.
+/// Prints the plan, and carries it out with `--execute`. Returns false if a problem prevents that.
 pub(super) async fn run(args: &AdoptArgs, goal: Goal) -> Result<bool, String> {
     let mut survey = Survey::take(&args.places).await?;
     survey.check_unknown_records(args.give_up_newer_records && !args.places.ignore_unknown_records);
@@ -200,6 +203,7 @@ fn describe_owner(survey: &Survey, owner: &Owner) -> String {
     }
 }
 
+/// The reasons why the plan must not be carried out.
 async fn find_problems(
     survey: &mut Survey,
     owner: &Owner,
@@ -212,7 +216,7 @@ async fn find_problems(
             "{READ_ONLY_OPTION} is true; `barnabas tiered adopt` leaves the store as it is"
         ));
     }
-    // All its segments would seem to be deleted.
+    // With the wrong store, all listed segments would seem to have been deleted.
     let mut listed = survey.list.partitions().flat_map(|it| it.finished.values());
     if listed.any(|it| it.is_in(None) && !it.is_in(Some(owner.store_id))) {
         problems.push(format!(
