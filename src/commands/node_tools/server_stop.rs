@@ -97,7 +97,7 @@ fn is_node(process: &Process) -> bool {
     is_barnabas && arguments.first().is_none_or(|command| command == "start")
 }
 
-/// Returns whether the node has got the signal.
+/// Sends the signal to a node if the arguments select it, and returns whether they do.
 fn stop_if_chosen(node: &Process, args: &StopArgs, signal: Signal) -> Result<bool, String> {
     let is_chosen = match (args.node_id, &args.process_role[..]) {
         (None, []) => true,
@@ -113,6 +113,8 @@ fn stop_if_chosen(node: &Process, args: &StopArgs, signal: Signal) -> Result<boo
     Ok(is_chosen)
 }
 
+/// The value of an option of a running node. Fails if it cannot be read, or comes from a config
+/// provider.
 fn option_of(node: &Process, name: &str) -> Result<String, String> {
     let given = given_options(node).map_err(|why| format!("its {name} is unknown: {why}"))?;
     let value = broker::add_node_defaults(given).remove(name);
@@ -140,8 +142,8 @@ fn given_options(node: &Process) -> Result<OptionValues, String> {
     Ok(properties::last_values(&pairs))
 }
 
-/// The values in `OPTION VALUE` and `OPTION=VALUE`. The parser of `start` may not know all arguments
-/// of a node of another release.
+/// The values of an option in a command line, as `OPTION VALUE` or `OPTION=VALUE`. The parser of
+/// `start` is not used, since a node of another release may have arguments that it rejects.
 fn values_of<'a>(words: &'a [String], option: &'a str) -> impl Iterator<Item = &'a str> {
     let pairs = words.iter().zip(words.iter().skip(1));
     pairs.filter_map(move |(previous, word)| {

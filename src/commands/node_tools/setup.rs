@@ -14,6 +14,7 @@ use barnabas_tool_support::output::print_failure;
 
 const SERVER_PROPERTIES: &str = "server.properties";
 
+/// The variables with which Bitnami's image sets the data directories.
 const BITNAMI_DIRECTORIES: [&str; 3] = [
     "KAFKA_CFG_LOG_DIRS",
     "KAFKA_CFG_LOG_DIR",
@@ -46,7 +47,8 @@ fn write_configuration(args: &SetupArgs) -> Result<(), String> {
     let mounted = read_if_present(&args.mounted_configs_dir)?;
     let options: Vec<(String, String)> = barnabas_settings::variables()
         .into_iter()
-        // The node reads these itself, and must still see the directories that they replace.
+        // These variables are not written to the file. The node reads them itself, and must still
+        // see the directories that they replace.
         .filter(|(name, _)| !BITNAMI_DIRECTORIES.contains(&name.as_str()))
         .filter_map(|(name, value)| Some((properties::option_of_variable(&name)?, value)))
         .collect();

@@ -22,7 +22,8 @@ const RESPONSE_MAX_BYTES: usize = 1 << 20;
 
 type Failure = Box<dyn Error + Send + Sync>;
 
-/// A node that does not respond gets the answer no.
+/// Sends a health question to a node's HTTP server. If the node does not respond, the answer is no,
+/// with the cause.
 pub(crate) async fn ask(address: &HttpAddress, question: Question, query: Option<&str>) -> Answer {
     let mut address = address.clone();
     let is_unspecified = |ip: IpAddr| ip.is_unspecified();

@@ -65,6 +65,8 @@ pub(super) async fn ask(config: &BrokerConfig, question: Question) -> Answer {
     }
 }
 
+/// Runs the health check. With `is_response_enough`, as for liveness, any response passes. A node
+/// that passes may have conditions that could not be checked, which are returned.
 async fn check(
     config: &BrokerConfig,
     is_response_enough: bool,
@@ -87,7 +89,8 @@ async fn check(
     let address = (host, endpoint.port);
     let opened = Connection::open(address, &security, "barnabas-health", TIMEOUT).await;
     let mut node = match opened {
-        // A listener of a broker opens only once it is in service, so a refusal shows that much.
+        // A broker opens its listeners only once it is in service, so even a refused login or
+        // certificate proves that.
         Err(error) if is_refusal(&error) => return Ok(Some(Unchecked::Refused(error))),
         opened => opened?,
     };
@@ -151,8 +154,9 @@ async fn check_broker(
     Ok(None)
 }
 
-/// A listener without encryption and login is preferred, then the one for other brokers, for which
-/// the node has credentials. With an authorizer, only these credentials are known to be permitted.
+/// Chooses the listener to connect to. A plaintext listener is preferred, unless the node has an
+/// authorizer. Next is the inter-broker listener, for which the node has credentials that are known
+/// to be permitted.
 fn usable_endpoint(config: &BrokerConfig) -> Option<&Endpoint> {
     let endpoints = &config.endpoints;
     let own = if config.roles.broker {

@@ -185,8 +185,8 @@ impl HealthArgs {
     }
 }
 
-/// The reason if an advertised address accepts no connection. The node replaces port 0 with the
-/// one that it listens on.
+/// Returns the reason if an advertised address accepts no connection. Port 0 is not checked, since
+/// the node replaces it with the port that it listens on.
 async fn unreachable(endpoint: &Endpoint) -> Option<String> {
     if endpoint.port == 0 {
         return None;

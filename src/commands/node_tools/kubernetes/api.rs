@@ -23,7 +23,8 @@ pub(super) struct ApiServer {
 }
 
 impl ApiServer {
-    /// A missing label is an error, since a broker without a rack would count as a further zone.
+    /// Reads a label of the Kubernetes node `machine`. A missing label is an error, since a broker
+    /// without a rack would count as a further zone.
     pub(super) async fn label_of(&self, machine: &str, label: &str) -> Result<String, String> {
         let node = self.get(&format!("nodes/{machine}")).await?;
         let value = node["metadata"]["labels"][label]
@@ -112,7 +113,7 @@ pub(super) fn read_line(path: &Path) -> Result<String, String> {
     }
 }
 
-/// Kubernetes writes IPv6 addresses without brackets.
+/// Formats `host:port`, and adds the brackets that Kubernetes omits around an IPv6 address.
 pub(super) fn address(host: &str, port: u32) -> String {
     if host.contains(':') {
         format!("[{host}]:{port}")

@@ -76,6 +76,7 @@ pub(super) async fn run(args: &PrepareArgs) -> Result<(), String> {
 }
 
 impl PrepareArgs {
+    /// The options for the `server.properties` of the pod with this number.
     async fn options_of(&self, id: u16) -> Result<OptionValues, String> {
         let api = ApiServer {
             account: self.service_account.clone(),
@@ -114,6 +115,8 @@ impl PrepareArgs {
         Ok(options)
     }
 
+    /// Reads the password of a user from the mounted Secret, quoted for a JAAS entry. Returns
+    /// `None` without `--passwords`.
     fn quoted_password(&self, user: &str) -> Result<Option<String>, String> {
         let read = |dir: &PathBuf| {
             let password = read_line(&dir.join(user));
@@ -131,6 +134,8 @@ impl PrepareArgs {
     }
 }
 
+/// Sets `node.id` and `process.roles`. A pod that is a voter is also a controller; the others lose
+/// the listener `CONTROLLER`.
 fn assign_roles(options: &mut OptionValues, id: u16) {
     let voters = options
         .get("controller.quorum.voters")

@@ -1,4 +1,5 @@
-//! The hook before an upgrade or a rollback of the chart.
+//! The Helm hook before an upgrade or a rollback of the chart. It fails if a broker that would be
+//! removed still holds replicas.
 
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
@@ -27,6 +28,7 @@ pub struct ShrinkArgs {
     installed: PathBuf,
 }
 
+/// Asks the remaining pods in turn whether the brokers with an id of `pods` or more are empty.
 pub(super) async fn check(
     ShrinkArgs {
         pods,
