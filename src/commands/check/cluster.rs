@@ -62,8 +62,9 @@ pub(super) async fn check(
     let mut checked = Vec::new();
     let mut lists_resources = true;
     let mut may_lose_acls = false;
+    // The worst obstacle to tiered topics that any node has.
     let mut obstacle = None;
-    // A node that is down is a finding, and needs no patience.
+    // A node that is down is a finding, so its requests are not retried.
     let attempts = admin.set_attempts(Attempts::Single);
     for id in admin.node_ids() {
         let place = format!("{role} {id}");
@@ -197,7 +198,8 @@ fn with_code(refusal: &Refusal) -> ClientError {
     refused(Refusal::new(refusal.code, refusal.to_string()))
 }
 
-/// Returns the versions of the node, and what it puts in the way of tiered topics.
+/// Checks the release and the options of one node. Returns its versions, and the reason why tiered
+/// topics could not be read after it is replaced, if there is one.
 async fn check_node(
     admin: &mut Admin,
     id: i32,
@@ -259,7 +261,7 @@ fn check_release(versions: &Versions, place: &str, report: &mut Report) {
     }
 }
 
-/// Returns the options of the node if they are valid.
+/// Checks the options that a node describes. Returns its configuration if they are valid.
 fn check_options(entries: Vec<Entry>, place: &str, report: &mut Report) -> Option<BrokerConfig> {
     let mut options = NodeOptions {
         node: place.to_owned(),
@@ -292,7 +294,7 @@ fn check_options(entries: Vec<Entry>, place: &str, report: &mut Report) -> Optio
     if !options.check_each(report) {
         return None;
     }
-    // The name of an unknown option can refuse a start, whatever its value.
+    // Unknown options are parsed with a dummy value, since the name alone can prevent a start.
     let unknown = options.unknown();
     let parse = |values: &OptionValues| {
         let unknown = unknown.iter().map(|it| (it.clone(), "hidden".to_owned()));
@@ -315,7 +317,8 @@ fn can_list_resources(versions: &Versions) -> bool {
     supported.is_some_and(|it| *it.end() >= 1)
 }
 
-/// Whether a node runs Apache Kafka 4.4 or later in a cluster below the level for ranges in ACLs.
+/// Whether a node would enforce ACLs with CIDR ranges that Barnabas would ignore: it runs Apache
+/// Kafka 4.4 or later, while `metadata.version` is below the level for such ranges.
 fn applies_ranges_below_their_level(versions: &Versions) -> bool {
     let needed = MetadataVersion::CIDR_ACLS.0;
     let finalized = versions.finalized.get(METADATA_VERSION);
@@ -331,6 +334,8 @@ fn check_acls(acls: &[Acl], report: &mut Report) {
     }
 }
 
+/// Checks the options of all topics, groups and client metrics. `lists_resources` is whether all
+/// brokers can list these, and `obstacle` is reported for each tiered topic.
 async fn check_resources(
     admin: &mut Admin,
     lists_resources: bool,
@@ -366,6 +371,7 @@ async fn check_resources(
     Ok(())
 }
 
+/// The brokers that have replicas, but are not among the live brokers.
 fn absent_brokers(metadata: &Metadata) -> BTreeSet<i32> {
     let partitions = metadata.topics.iter().flat_map(|it| &it.partitions);
     let replicas = partitions.flat_map(|it| &it.replicas);
@@ -403,7 +409,8 @@ fn check_resource(
         }
         // A topic may be deleted during the check.
         Err(ErrorCode::UnknownTopicOrPartition) => {}
-        // The message names the resource, and would make a finding of each.
+        // Use only the code. The broker's message names the resource, so each resource would become
+        // a finding of its own.
         Err(code) => report_unread(&resource.name, Refusal::from(code), report),
     }
     false

@@ -1,5 +1,5 @@
 //! Checks a `server.properties` as a start reads it, with the key stores, JAAS entries and
-//! directories that it names.
+//! directories that it names. A `Rehearsal` runs the checks of a start without starting the node.
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -118,7 +118,8 @@ fn check_settings(start: &StartArgs, file: &str, mut settings: Vec<Setting>, rep
     note_cluster(&config, file, report);
 }
 
-/// The cluster of a node is that of its directories, or else the one that it would be formatted for.
+/// Records to which cluster the node belongs: that of its directories, or else the one that it
+/// would be formatted for.
 fn note_cluster(config: &BrokerConfig, file: &str, report: &mut Report) {
     let mut dirs = config.metadata_dir().into_iter().chain(config.data_dirs());
     let stored = dirs.find_map(|dir| {
@@ -149,8 +150,8 @@ fn ignored_at_start(settings: &[Setting]) -> BTreeSet<String> {
     given.into_keys().collect()
 }
 
-/// Fills in the values of config providers, and hides those that remain unknown. Returns whether all
-/// providers have worked.
+/// Fills in the values of config providers, and moves the options that still have a placeholder to
+/// `options.hidden`. Returns whether all providers have worked.
 fn resolve_placeholders(
     options: &mut NodeOptions,
     settings: &mut Vec<Setting>,
@@ -236,7 +237,8 @@ fn check_directories(config: &BrokerConfig, rehearsal: &Rehearsal, report: &mut 
     }
 }
 
-/// The replicas in a directory that the file has lost would be offline, or start empty.
+/// Warns of each log directory that the broker has registered, but that is no longer in `log.dirs`.
+/// Its replicas would be offline, or start empty.
 fn check_registered_directories(image: &MetadataImage, config: &BrokerConfig, report: &mut Report) {
     let Some(broker) = image.brokers.registration(NodeId(config.node_id)) else {
         return;
@@ -253,7 +255,8 @@ fn check_registered_directories(image: &MetadataImage, config: &BrokerConfig, re
     }
 }
 
-/// The directories do not show which release runs the node, so these findings are only warnings.
+/// Warns of stored ACLs with CIDR ranges below their `metadata.version`. These are only warnings,
+/// because the directories do not show which release runs the node.
 fn check_stored_acls(image: &MetadataImage, report: &mut Report) {
     if image.features.metadata_version() < MetadataVersion::CIDR_ACLS {
         let hosts = image
@@ -289,7 +292,8 @@ fn check_stored_options(image: &MetadataImage, config: &BrokerConfig, report: &m
     }
 }
 
-/// With the value of the file, a removed user or a former protocol would be back.
+/// Reports each dynamic option that a start takes only from the file, if the file has another
+/// value. That value could bring back a removed user or a former protocol.
 fn compare_with_file(dynamic: &OptionValues, file: &OptionValues, node: &str, report: &mut Report) {
     for (name, value) in dynamic {
         let is_same = file.get(name).is_some_and(|it| it.trim() == value.trim());

@@ -46,6 +46,7 @@ pub(super) struct NodeOptions {
 }
 
 impl NodeOptions {
+    /// Where a finding about an option is reported: its line or variable, or else the node.
     fn place(&self, name: &str) -> &str {
         self.places.get(name).unwrap_or(&self.node)
     }
@@ -77,7 +78,8 @@ impl NodeOptions {
         let is_migrating =
             value("zookeeper.metadata.migration.enable").eq_ignore_ascii_case("true");
         let dirs = ["metadata.log.dir", "log.dirs", "log.dir"].map(|it| parse_list(value(it)));
-        // A migration that was reverted leaves the log, beside the file of version 0 that ZooKeeper's nodes have.
+        // A migration that was reverted leaves the metadata log behind, but beside a
+        // `meta.properties` of version 0, as ZooKeeper's nodes have it.
         let has_log = |dir: &String| {
             let file = Disk.read(&Path::new(dir).join(META_PROPERTIES));
             Disk.exists(&Path::new(dir).join("__cluster_metadata-0"))
@@ -153,19 +155,21 @@ impl NodeOptions {
         }
     }
 
-    /// The options that no table has.
+    /// The names of the options that this release does not define.
     pub(super) fn unknown(&self) -> Vec<String> {
         let mut unknown = find_warnings(&self.with_hidden()).unknown;
         unknown.retain(|name| find_definition(name).is_none());
         unknown
     }
 
+    /// All options, with an empty value for the hidden ones.
     fn with_hidden(&self) -> OptionValues {
         let hidden = self.hidden.iter().map(|it| (it.clone(), String::new()));
         hidden.chain(self.values.clone()).collect()
     }
 
-    /// Reports each misspelled option of a file, except the one that the report has as `refused`.
+    /// Reports each misspelled option of a file, except `refused`, which the report already has as
+    /// the reason for a failed start.
     pub(super) fn check_spelling(&self, refused: Option<&str>, report: &mut Report) {
         for name in self.unknown() {
             if spelling::meant_option(&name).is_some() && refused != Some(&name) {
@@ -177,6 +181,7 @@ impl NodeOptions {
         }
     }
 
+    /// Reports the options that are unknown or have no effect.
     fn report_ignored(&self, report: &mut Report) {
         for name in self.unknown() {
             let described = origin::describe_unknown_option(&name, &[]);
@@ -250,6 +255,8 @@ impl NodeOptions {
         }
     }
 
+    /// If `error` is about an unknown class, the name of the list option that contains it, and the
+    /// class.
     fn list_with_class_of(&self, error: &ConfigError) -> Option<(String, String)> {
         let Some(Mistake::UnknownClass(class)) = &error.mistake else {
             return None;
@@ -262,7 +269,8 @@ impl NodeOptions {
         Some((name.clone(), class.clone()))
     }
 
-    /// Warns of a quorum in which, halfway through a move, neither kind has a majority.
+    /// Warns of a quorum of even size. Halfway through a migration, neither the Apache Kafka nodes
+    /// nor the Barnabas nodes would have a majority in it.
     pub(super) fn check_quorum(&self, config: &BrokerConfig, report: &mut Report) {
         let count = match config.voters.len() {
             0 => config.bootstrap_controllers().count(),
@@ -356,7 +364,8 @@ fn check_mechanism(config: &BrokerConfig, listener: &str, name: &str) -> Result<
     })
 }
 
-/// Whether advertised listeners take an option only from the file, although Kafka stores changes.
+/// Whether a start reads this option only from the file for advertised listeners, although Kafka
+/// stores dynamic changes of it.
 pub(super) fn applies_only_from_file(name: &str) -> bool {
     ["listeners", "listener.security.protocol.map"].contains(&name) || is_sasl_option(name)
 }

@@ -62,10 +62,12 @@ pub(super) struct Report {
     pub(super) has_file: bool,
     /// The first cluster that was read.
     cluster: Option<SeenCluster>,
+    /// Each finding with the places at which it was found.
     findings: BTreeMap<Finding, Vec<String>>,
 }
 
 impl Report {
+    /// Records something that was checked, for the lines `Checked:` of the report.
     pub(super) fn add_subject(&mut self, subject: String) {
         if !self.subjects.contains(&subject) {
             self.subjects.push(subject);
@@ -107,8 +109,9 @@ impl Report {
         }
     }
 
-    /// Adds what only the file of a running node can show. The file of one node in the same run
-    /// completes the check, and a warning reminds of the other files.
+    /// Adds a finding about a value that a running node does not reveal, so that only its file can
+    /// show it. If the same run checks the file of one node, this is only a warning that reminds of
+    /// the other files. Otherwise the check is incomplete.
     pub(super) fn add_hidden(&mut self, place: &str, problem: impl Display) {
         let severity = if self.has_file {
             Severity::Warning
@@ -119,7 +122,8 @@ impl Report {
         self.add(severity, place, problem, remedy);
     }
 
-    /// Notes the cluster to which a place belongs. Parts of two clusters give no verdict on either.
+    /// Records the cluster to which a place belongs. A second cluster id makes the check
+    /// incomplete, since parts of two clusters allow no verdict on either.
     pub(super) fn add_cluster_id(&mut self, id: &str, place: &str) {
         let first = self.cluster.get_or_insert_with(|| SeenCluster {
             id: id.to_owned(),

@@ -12,7 +12,9 @@ use barnabas_server::tiered_topics;
 /// Why the remote records of a topic could not be read, from the lesser obstacle to the greater.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Obstacle {
+    /// The node has no remote store configured.
     NoStore,
+    /// The segments are those of a tiered storage plug-in of Apache Kafka.
     Plugin,
 }
 
