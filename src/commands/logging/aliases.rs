@@ -35,7 +35,8 @@ const ALIASES: &[(&str, &str)] = &[
 pub(super) fn with_aliases(entry: &str) -> impl Iterator<Item = String> {
     let (module, level) = entry.split_at(entry.find('=').unwrap_or(entry.len()));
     let path = module.strip_prefix("barnabas::");
-    // A filter selects every logger whose name begins with its module.
+    // A filter selects every logger whose name begins with its module. So an alias is needed only
+    // if the former name matches and the present one does not.
     let has_left = move |(former, present): &&(&str, &str)| {
         path.is_some_and(|path| former.starts_with(path) && !present.starts_with(path))
     };

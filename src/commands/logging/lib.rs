@@ -133,6 +133,7 @@ fn log_fatal(message: impl Display) {
     }
 }
 
+/// Warns of an invalid logging variable, even if the levels exclude warnings.
 fn warn_of_variable(message: impl Display) {
     if enabled!(target: LOGGER, Level::WARN) {
         warn!("{message}")
@@ -146,7 +147,8 @@ fn write_hidden(line: &Line) {
     write_line(io::stderr(), line, *FORMAT.get().unwrap_or(&Format::Text));
 }
 
-/// Replaces Rust's report, which has several lines and may quote the text of a client as it is.
+/// The panic hook. It replaces Rust's report, which has several lines and may quote the text of a
+/// client unescaped.
 fn log_panic(panic: &PanicHookInfo<'_>) {
     let thread = std::thread::current();
     let location = panic.location().map(ToString::to_string);
@@ -175,7 +177,8 @@ fn parse_format(name: &str) -> Option<Format> {
     }
 }
 
-/// Returns a filter with a level for all modules, and the entries of `given` that are not in it.
+/// Completes the value of `BARNABAS_LOG` with a default level and with aliases. Returns the filter,
+/// and the entries of `given` that are invalid and were left out.
 fn complete_filter(given: &str) -> (String, Vec<&str>) {
     let is_level = |entry: &str| entry.parse::<LevelFilter>().is_ok();
     let entries = given.split(',').map(str::trim).filter(|it| !it.is_empty());
@@ -183,6 +186,7 @@ fn complete_filter(given: &str) -> (String, Vec<&str>) {
         entry.parse::<Targets>().is_ok() && (is_level(entry) || names_a_module(entry))
     });
     if !entries.iter().any(|entry| is_level(entry)) {
+        // A valid filter that names only modules leaves all other loggers at the level `error`.
         let names_only_modules = !entries.is_empty() && ignored.is_empty();
         if !entries.iter().any(|entry| entry.starts_with("openraft")) {
             entries.insert(0, OPENRAFT_FILTER);

@@ -59,7 +59,7 @@ impl Line {
         line
     }
 
-    /// Returns the line with its end.
+    /// Formats the line, including its final newline.
     pub(super) fn render(&self, format: Format, time: &str) -> String {
         let mut out = String::with_capacity(256);
         // Writing to a string does not fail.
@@ -110,6 +110,7 @@ impl Line {
         self.fields.push((field.name(), value));
     }
 
+    /// Stores a text as the message, or as a field of the variant `kind`, cut to the limit.
     fn add_text(&mut self, field: &Field, text: fmt::Arguments<'_>, kind: fn(String) -> Value) {
         match field.name() {
             "message" => self.message = limited(text, MESSAGE_BYTES_MAX),
@@ -166,7 +167,7 @@ impl Value {
     }
 }
 
-/// Formats at most `bytes_max` bytes of a text, followed by the number of the others.
+/// Formats at most `bytes_max` bytes of a text, followed by the number of bytes that were cut off.
 fn limited(text: fmt::Arguments<'_>, bytes_max: usize) -> String {
     struct Limited {
         kept: String,
@@ -225,8 +226,9 @@ fn write_escaped(out: &mut String, c: char, format: Format) -> fmt::Result {
     }
 }
 
-/// The controls C0 and C1, the separators of lines and paragraphs, the controls of bidirectional text,
-/// and the characters without a width beside them. All of them fit the four digits of JSON.
+/// Whether a character must be escaped: the C0 and C1 controls, the line and paragraph separators,
+/// the controls of bidirectional text, and zero-width characters. All of them fit into the four hex
+/// digits of a JSON escape.
 fn is_unsafe(c: char) -> bool {
     c.is_control()
         || matches!(

@@ -38,7 +38,7 @@ struct Shared {
     /// Whether a logger has the level debug, at which none of its lines is omitted.
     has_debug_level: Box<dyn Fn(&str) -> bool + Send + Sync>,
     pending: Mutex<Pending>,
-    /// The lines that standard error has not taken since the last one that it took.
+    /// The number of lines that were dropped since the last successful write to standard error.
     dropped: Mutex<u64>,
 }
 
@@ -70,7 +70,9 @@ impl NodeOutput {
         self.write_all(&pending.summaries.take_all(clock::now()));
     }
 
-    /// Returns whether a line is written, after the summaries that precede it.
+    /// Counts a line against the limit of its kind, and returns whether it is to be written.
+    /// Summaries that are due are written first. `place` is the location of the log statement in
+    /// the code.
     fn admit(&self, line: &Line, place: &str) -> bool {
         if line.level > Level::INFO || (self.0.has_debug_level)(line.logger) {
             return true;
@@ -80,8 +82,8 @@ impl NodeOutput {
         self.write_all(&pending.summaries.take_due(now));
         let is_written = pending.summaries.admit(line, place, now);
         if !is_written && !pending.has_thread {
-            // The log exists before the async runtime and after it. Without a thread, a later line
-            // or the end of the process writes the summary.
+            // A plain thread is used, since the log exists before and after the async runtime. If
+            // it cannot be spawned, a later line or the end of the process writes the summary.
             let this = self.clone();
             let thread = std::thread::Builder::new();
             let thread = thread.name("log-summaries".to_owned());
@@ -90,6 +92,8 @@ impl NodeOutput {
         is_written
     }
 
+    /// The loop of the summary thread: writes each summary when it is due, and ends when none is
+    /// left.
     fn write_summaries(&self) {
         loop {
             let mut pending = self.0.pending.lock();

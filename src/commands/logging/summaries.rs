@@ -1,10 +1,12 @@
 //! Replaces a flood of lines with a summary, so that no client can fill the log.
 //!
-//! Of the lines of one kind, the first ones of a period are written. The others are counted, and one line at
-//! the end of the period has their number and a few names. Lines about a subject, which have one of the fields
-//! in [`SUBJECTS`], are of one kind if they have the same message; all others if they come from the same place
-//! in the code. Lines with the field `data_at_risk` occur only once, so their summaries have all names. The
-//! audit log has summaries of its own.
+//! Of the lines of one kind, only the first ones in each period are written. The others are
+//! counted, and one line at the end of the period has their number and a few of their subjects.
+//!
+//! The subject of a line is the value of one of the fields in `SUBJECTS`, such as a partition.
+//! Lines with a subject are of one kind if they have the same message; other lines if they come
+//! from the same place in the code. A line with the field `data_at_risk` is never repeated, so its
+//! summary lists all subjects. The audit log has summaries of its own.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
@@ -17,8 +19,9 @@ use barnabas_security::audit;
 
 const PERIOD: Duration = Duration::from_secs(5);
 
-/// The fields that name a subject, and how many lines of a period are written. Each group has a reason
-/// of its own to rebalance, whereas many partitions change for one reason.
+/// The fields that name a subject, each with the number of lines that are written per period.
+/// Groups get more, because each has a reason of its own to rebalance, whereas many partitions
+/// change for one reason.
 const SUBJECTS: [(&str, usize); 7] = [
     ("partition", 10),
     ("topic", 10),
@@ -27,11 +30,11 @@ const SUBJECTS: [(&str, usize); 7] = [
     ("file", 10),
     // The text of a fault has the path of its file.
     ("fault", 10),
-    // A client can have one connection after the other closed.
+    // A client can cause one closed connection after another.
     ("cause", 100),
 ];
 
-/// The lines of a period that are written for a place in the code whose lines have no subject.
+/// The number of lines per period that are written for a log statement without a subject.
 const OTHER_LINES_MAX: usize = 100;
 
 /// The current period of each kind of line.
@@ -47,8 +50,10 @@ struct LineKind {
     origin: String,
 }
 
+/// The lines of one kind in the current period.
 #[derive(Debug)]
 struct Period {
+    /// The message of the first line, which the summary repeats.
     message: String,
     end: Instant,
     written: usize,
@@ -66,7 +71,8 @@ fn subject_of(line: &Line) -> Option<(&str, usize)> {
 }
 
 impl Summaries {
-    /// Returns whether a line is written. The periods that have ended must have been taken.
+    /// Counts a line, and returns whether it is to be written. `place` is the location of the log
+    /// statement in the code. The caller must first call `take_due`.
     pub(super) fn admit(&mut self, line: &Line, place: &str, now: Instant) -> bool {
         let (origin, subject, lines_max) = match subject_of(line) {
             Some((subject, lines_max)) => (&*line.message, subject, lines_max),

@@ -1,6 +1,7 @@
 //! The log of a command-line tool, on standard error.
 //!
-//! Under its short name, a tool that retries warns once, and does not log the error that ends it.
+//! When a tool runs under its short name, not as one of Kafka's scripts, a warning that its retries
+//! repeat is written only once. A warning that only duplicates the final error is left out.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -17,8 +18,9 @@ use barnabas_client::RETURNED_ERROR_EVENT;
 use barnabas_os::clock;
 use barnabas_tool_support::outcome;
 
-/// A warning that returns after this time without it belongs to another outage.
+/// A warning that has not occurred for this long is written again, as part of another outage.
 const QUIET_TIME: Duration = Duration::from_secs(120);
+/// The most warnings that are remembered. At this number, all are forgotten.
 const REMEMBERED_MAX: usize = 1024;
 
 #[derive(Default)]
