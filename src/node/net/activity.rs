@@ -16,8 +16,9 @@ use barnabas_security::acl::Operation;
 use barnabas_security::principal::Principal;
 use barnabas_security::session::Session;
 
-/// The most entries of one client, of one host, and of all. At each limit, the oldest entry that
-/// counts for it is dropped, so that a client in a loop displaces only its own.
+/// The most refusals that are stored for one client, for one host, and in total. At each limit the
+/// oldest refusal within that scope is dropped, so a client that retries in a loop displaces only
+/// its own.
 const ENTRIES_OF_CLIENT_MAX: usize = 50;
 const ENTRIES_OF_HOST_MAX: usize = 500;
 const ENTRIES_MAX: usize = 1000;
@@ -26,13 +27,14 @@ const ENTRIES_MAX: usize = 1000;
 pub const NAME_BYTES_MAX: usize = 255;
 const MESSAGE_BYTES_MAX: usize = 500;
 
-/// What the refusals of the schema registry have in the place of an API.
+/// The value of `Refused::api` for refusals of the schema registry.
 pub const SCHEMA_REGISTRY: &str = "Schema registry";
 
+/// The connected clients and the latest refusals of a broker.
 #[derive(Default)]
 pub struct Activity {
     is_recording: AtomicBool,
-    /// The connections own the sessions, which must end with the listeners.
+    /// Weak, because the connections and their sessions must be freed when the listeners stop.
     connections: OnceLock<Weak<Connections>>,
     /// The latest occurrence is last.
     refusals: Mutex<VecDeque<RefusalEntry>>,
@@ -120,6 +122,7 @@ impl Activity {
         }
     }
 
+    /// Stores a refusal. If the client has a similar one, this replaces it and continues its count.
     pub fn record(&self, client: &RefusedClient, refused: Refused) {
         let last_ms = clock::wall_ms();
         let mut entries = self.refusals.lock();
@@ -142,6 +145,7 @@ impl Activity {
     }
 }
 
+/// Drops the oldest entry whose client matches `counts`, if `count_max` entries match.
 fn make_room(
     entries: &mut VecDeque<RefusalEntry>,
     count_max: usize,
@@ -186,7 +190,8 @@ impl Refused {
         }
     }
 
-    /// Messages differ in sizes and offsets, so their digits are ignored.
+    /// Whether two refusals count as the same. Digits in the messages are ignored, since sizes and
+    /// offsets differ each time.
     pub fn is_like(&self, other: &Self) -> bool {
         (self.api, self.error, &self.topic, &self.group)
             == (other.api, other.error, &other.topic, &other.group)

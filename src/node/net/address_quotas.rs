@@ -23,6 +23,7 @@ const LOGGER: &str = "barnabas::net::address_quotas";
 /// The most refused connections of a listener that stay open. Further ones are closed at once.
 const HELD_CONNECTIONS_MAX: usize = 256;
 
+/// The most new connections per second from each IP address.
 type LimitsByAddress = HashMap<IpAddr, f64>;
 
 /// The quotas of addresses on one listener.
@@ -35,6 +36,7 @@ pub(super) struct AddressQuotas {
     of_addresses: LimitsByAddress,
     /// The limits of host names, once they are resolved. No connection waits for that.
     of_hosts: Arc<OnceLock<LimitsByAddress>>,
+    /// One permit for each refused connection that is still held open.
     held_connections: Arc<Semaphore>,
     log_limit: LogLimit,
 }
@@ -126,7 +128,7 @@ async fn resolve_hosts(hosts: Vec<(String, f64)>) -> LimitsByAddress {
     lowest_limits(limits)
 }
 
-/// Several names may stand for one address.
+/// Keeps the lowest limit of each address, since several names may resolve to the same one.
 fn lowest_limits(limits: Vec<(IpAddr, f64)>) -> LimitsByAddress {
     let mut lowest = LimitsByAddress::new();
     for (address, most) in limits {

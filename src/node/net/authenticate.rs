@@ -15,6 +15,8 @@
 //!    through `server/credentials.rs`.
 //! 3. The connection gets a session with the principal. Until then, only ApiVersions reaches a
 //!    handler.
+//!
+//! A *renewal* is a re-authentication on a connection that has logged in before.
 
 use std::io;
 use std::sync::Arc;
@@ -57,7 +59,8 @@ const RENEWAL_INTERVAL_MIN: Duration = Duration::from_secs(1);
 /// it reads together with the end, and then reports a lost connection instead of the failed login.
 const CLOSE_DELAY: Duration = Duration::from_millis(100);
 
-/// The largest misplaced request that is decoded for its refusal, which can be many times larger.
+/// The largest unexpected request during a login that is decoded to build an error response. That
+/// response can be many times larger than the request.
 const REFUSED_REQUEST_BYTES_MAX: usize = 4 << 10;
 
 /// What a listener with SASL needs for logins.
@@ -82,6 +85,8 @@ pub(super) enum Admission {
 }
 
 impl LimitedSession {
+    /// Decides what to do with the next request. A SaslHandshake begins a re-authentication, even
+    /// after the session has expired.
     pub(super) fn admit(&self, frame: &[u8]) -> Admission {
         let now = clock::now();
         let may_renew = |last: Instant| now >= last + RENEWAL_INTERVAL_MIN;
@@ -103,6 +108,7 @@ pub(super) struct Renewal {
     pub(super) previous: Box<LimitedSession>,
 }
 
+/// The result of a successful login. `limit` is set if the session expires.
 pub(super) struct LoggedIn {
     pub(super) principal: Principal,
     pub(super) limit: Option<Box<LimitedSession>>,
@@ -132,13 +138,16 @@ pub(super) struct Login<'a> {
     pub(super) failures: &'a AtomicU64,
     /// The mechanism that the client has chosen so far.
     pub(super) mechanism: Option<&'static str>,
+    /// Whether a failure of this login has been reported, which happens at most once.
     pub(super) is_logged: bool,
 }
 
-/// Where the response to a message goes; `None` after SaslHandshake v0.
+/// The header of the SaslAuthenticate request that carried a SASL message, which its response
+/// needs. `None` after SaslHandshake v0, whose messages have no headers.
 type Framing = Option<RequestPrefix>;
 
 impl<'a> Login<'a> {
+    /// Performs the login, or the re-authentication `renewal`, within `LOGIN_TIMEOUT`.
     pub(super) async fn run(mut self, renewal: Option<Renewal>) -> Result<LoggedIn, LoginFailure> {
         tokio::select! {
             biased;
@@ -295,6 +304,8 @@ impl<'a> Login<'a> {
         Err(self.refuse(&rejection, response.unwrap_or_default()).await)
     }
 
+    /// Reads the client's next SASL message: from a SaslAuthenticate request if `has_headers`, and
+    /// otherwise as a bare frame.
     async fn read_message(&mut self, has_headers: bool) -> Result<(Framing, Bytes), LoginFailure> {
         let frame = self.read_frame().await?;
         if !has_headers {
@@ -345,6 +356,7 @@ impl<'a> Login<'a> {
         LoginFailure::Refused
     }
 
+    /// Counts, records and logs the first failure of this login, and ignores later ones.
     fn log(&mut self, rejection: &Rejection) {
         if !std::mem::replace(&mut self.is_logged, true) {
             let failed = failed_login(self.session, self.mechanism, rejection);
@@ -385,6 +397,7 @@ fn failed_login<'a>(
     }
 }
 
+/// The rejection of a re-authentication as another user.
 fn change_of_principal(old: &Principal, new: &Identity) -> Rejection {
     let [before, after] =
         [old, &new.principal].map(|it| format!("{}.{:.1000}", it.kind(), it.name()));
@@ -431,6 +444,7 @@ fn response_frame<T: Encodable + HeaderVersion>(request: RequestPrefix, response
     encoded.map(|()| with_size(&bytes)).unwrap_or_default()
 }
 
+/// Makes a frame of `bytes` by prefixing their length.
 fn with_size(bytes: &[u8]) -> Chunks {
     let mut frame = BytesMut::new();
     frame.put_u32(

@@ -22,7 +22,9 @@ pub struct RequestBudget {
     /// The free bytes; negative while the budget is exceeded, `None` without a limit.
     free_bytes: Option<AtomicI64>,
     bytes_returned: Notify,
-    /// `None` if there are enough for all workers: a permit is held only while a worker executes.
+    /// Enforces `queued.max.requests`: one permit for each request that is being executed. `None`
+    /// if the option is at least the number of worker threads. It cannot be reached then, because a
+    /// permit is held only while a worker executes the request.
     request_permits: Option<Semaphore>,
     pub(super) memory: Arc<MemoryAccount>,
     pub(super) logins: LoginMemory,
@@ -34,7 +36,8 @@ pub(super) struct ReservedBytes {
     /// `None` without a limit.
     budget: Option<Arc<RequestBudget>>,
     bytes: i64,
-    /// Set for a frame that arrives in parts, and for all while memory is tight.
+    /// The frame's reservation in the `MemoryAccount`. Set for a frame that arrives in parts, and
+    /// for every frame while that account is tight.
     pub(super) memory: Option<Box<FrameMemory>>,
 }
 
@@ -97,7 +100,7 @@ impl RequestBudget {
 }
 
 impl ReservedBytes {
-    /// The bytes that the frame has in the account of memory.
+    /// The bytes that are reserved for the frame in the `MemoryAccount`.
     pub(super) fn in_account(&self) -> usize {
         self.memory.as_ref().map_or(0, |it| it.reservation.bytes())
     }

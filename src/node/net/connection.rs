@@ -3,6 +3,12 @@
 //!
 //! Idle connections must stay small, since there may be many. The read buffer is therefore borrowed
 //! for each read, and futures that only a busy connection needs are boxed.
+//!
+//! Two shared limits apply to requests: the *budget* (`queued.max.request.bytes`, see `budget`) and
+//! the memory *account* (`node.memory.bytes`, see `memory_account`). The account is *tight* when it
+//! is so full that reads need a reservation. A *protected* session is that of another node, and is
+//! never closed to free memory. A controller may *watch for the exit* of this process on an idle
+//! connection, and takes a silent close as evidence of that exit.
 
 use std::io;
 use std::net::{Shutdown, SocketAddr};
@@ -48,12 +54,15 @@ use barnabas_security::session::Session;
 
 const LOGGER: &str = "barnabas::net::connection";
 
-/// A smaller response does not close its connection after an overrun of the account.
+/// When unsent responses overrun the memory account, only connections with more unsent bytes than
+/// this are closed.
 const OVERRUN_BYTES_MIN: usize = 128 << 10;
 
+/// The options that an error about a too large frame names.
 const FRAME_LIMITS: &str = "socket.request.max.bytes, within node.memory.bytes";
 
-/// Behind a request that watches the end of the input, the connection reads until it has this much.
+/// While a pending request needs to learn whether its client has left, the connection keeps reading
+/// to see the end of the stream, until it has buffered this much.
 const READ_AHEAD_BYTES: usize = 16 << 10;
 
 /// The time that a client has to read the final responses before its connection is closed.
@@ -64,6 +73,7 @@ const FINAL_WRITE_TIMEOUT: Duration = Duration::from_secs(5);
 /// long for a response by default (`request.timeout.ms`).
 const PENDING_RESPONSE_TIMEOUT: Duration = Duration::from_secs(30);
 
+/// Why a connection ends.
 enum EndReason {
     /// The client closed the connection, or the socket failed with an error.
     Disconnected(Option<io::Error>),
@@ -221,7 +231,8 @@ pub(super) async fn serve_connection(
         if let Err(end) = connection.process_events().await {
             log_end(&connection.session, &end);
             match end {
-                // The node serves nobody again, so it may be fenced at once.
+                // A stopping node serves no more requests, so a watching controller may take this
+                // close for its exit and fence it at once.
                 EndReason::ServerStopped => connection.guard.set_watches_exit(false),
                 EndReason::Disconnected(_)
                 | EndReason::ClosedByServer(_)
@@ -258,19 +269,22 @@ fn log_end(session: &Session, end: &EndReason) {
     }
 }
 
+/// The state of one connection, owned by its task.
 struct Connection {
     guard: ConnectionGuard,
     transport: Transport,
     session: Arc<Session>,
+    /// Set if the SASL session expires unless the client logs in again (KIP-368).
     session_limit: Option<Box<LimitedSession>>,
     context: Arc<ListenerContext>,
+    /// The received bytes that have not been executed yet.
     frames: FrameBuffer,
     /// The reservation for the next request frame, made as soon as the frame's size is known.
     reserved_bytes: Option<ReservedBytes>,
     /// The last request, while its handler waits. No later request is executed meanwhile.
     executing: Option<Box<ExecutingRequest>>,
     responses: ResponseQueue,
-    /// All that the connection holds without a reservation, as of its last wait.
+    /// The memory that the connection holds without a reservation, updated before each wait.
     kept: KeptMemory,
 }
 
@@ -283,10 +297,12 @@ struct ExecutingRequest {
     frame_bytes: usize,
 }
 
+/// What the connection can do with the next request frame in its buffer.
 enum NextFrame {
     /// A frame of this size, which is still in the buffer.
     Complete(usize, ReservedBytes),
-    /// A frame that is not executed, because of the limit of the session.
+    /// A frame that is not executed, because it begins a re-authentication or the session has
+    /// expired.
     Interrupting(Admission, Bytes),
     Incomplete,
     /// A frame of this size has to wait for memory.
@@ -316,7 +332,8 @@ impl Connection {
                 return false;
             }
         }
-        // The client may have sent requests already, and would lose the alert or the response.
+        // The client may have sent requests already. Closing with unread input would reset the
+        // connection, and the client would lose the TLS alert or the error response.
         self.frames = FrameBuffer::default();
         self.transport.announce_end(self.guard.stream());
         close_after_client(self.guard.stream(), &self.context.tasks).await;
@@ -388,6 +405,7 @@ impl Connection {
         Ok(())
     }
 
+    /// Performs the handshake if the listener uses TLS, and sets the session's principal from it.
     async fn accept_tls(&mut self) -> Result<(), EndReason> {
         let Some(listener) = &self.context.tls else {
             return Ok(());
@@ -410,6 +428,7 @@ impl Connection {
     /// for the next event: input, a finished response, free budget or the node's stop.
     async fn process_events(&mut self) -> Result<(), EndReason> {
         let stopping = self.context.tasks.is_stopping();
+        // The size of the next frame, if it has to wait for the budget or for memory.
         let mut refused = None;
         while !stopping && self.may_execute_next() {
             match self.next_frame() {
@@ -452,6 +471,8 @@ impl Connection {
         self.wait_for_event(stopping).await
     }
 
+    /// Examines the next frame, and reserves its bytes in the budget and, where needed, in the
+    /// memory account. The reservation of an unfinished frame is stored for the next call.
     fn next_frame(&mut self) -> NextFrame {
         if self.frames.received().is_empty() {
             return NextFrame::Incomplete;
@@ -487,7 +508,9 @@ impl Connection {
         }
     }
 
-    /// Fails unless the frame is allowed after all, or has been skipped and answered.
+    /// Handles a frame whose size is invalid or above the limit. Succeeds if the limit has been
+    /// raised meanwhile, or if the frame is a Produce request that can be skipped and answered with
+    /// MESSAGE_TOO_LARGE. Otherwise the connection ends.
     async fn review_frame(&mut self, bad: BadFrame) -> Result<(), EndReason> {
         let (size, verdict) = match bad {
             BadFrame::TooLarge { size, .. } => (size, self.context.service.review_frame(size)),
@@ -527,6 +550,7 @@ impl Connection {
         Ok(())
     }
 
+    /// Waits for all queued responses and sends them, without reading further requests.
     async fn send_earlier_responses(&mut self) -> Result<(), EndReason> {
         while !self.responses.is_empty() {
             if !self.write_ready_responses().await? {
@@ -547,7 +571,8 @@ impl Connection {
             size,
         };
         let is_complete = self.frames.has_frame(size);
-        // A size alone takes nothing from other connections.
+        // Memory is reserved only once a few kilobytes have arrived. Otherwise a client could take
+        // memory from others by sending nothing but a large size field.
         let is_under_way = is_complete || frame.received.len() >= SIZE_LEN + SMALL_FRAME_BYTES;
         let has_memory = !is_under_way || frame.try_reserve(&mut reserved.memory, &self.kept);
         if reserved.in_account() < size || self.kept.account().is_tight() {
@@ -559,7 +584,8 @@ impl Connection {
     }
 
     /// Executes the next request as far as possible without waiting, and perhaps some after it.
-    /// Returns the number of requests that no handler has counted for the turn of this task.
+    /// Returns the number of requests that were executed without a handler, which the caller must
+    /// pass to `count_for_turn`.
     async fn execute(
         &mut self,
         size: usize,
@@ -590,7 +616,8 @@ impl Connection {
         Ok(0)
     }
 
-    /// Requests that never wait must keep neither the thread nor its read buffer.
+    /// Charges each request to tokio's cooperative budget, so that a client whose requests never
+    /// wait still yields the thread. The thread's read buffer is returned before the task yields.
     async fn count_for_turn(&mut self, requests: usize) {
         for _ in 0..requests {
             if !coop::has_budget_remaining() {
@@ -608,7 +635,9 @@ impl Connection {
         self.responses.push(reply);
     }
 
-    /// Counts what the connection keeps during its next wait, and `more` bytes. Returns all that it holds.
+    /// Updates the memory account with what the connection holds during its next wait. `more` is
+    /// the size of responses that have left the queue but are not sent yet. Returns all bytes that
+    /// the connection holds, including reserved ones.
     fn count_kept(&mut self, more: usize) -> usize {
         let mut reserved = self
             .reserved_bytes
@@ -696,7 +725,8 @@ impl Connection {
                 guard.record_activity();
             }
         };
-        // A response that the handler adds is not known yet.
+        // Only a connection that holds memory is closed for stalling. A waiting handler counts as
+        // such, since its response may arrive during the write.
         let may_stall = (held > UNCOUNTED_BYTES || has_handler) && !is_protected;
         let stall = async {
             let waits_for_client = || !reads_disk.load(Ordering::Relaxed);
@@ -718,6 +748,8 @@ impl Connection {
         }
     }
 
+    /// Waits until a response is ready, the waiting handler finishes, input arrives or the node
+    /// stops. Fails if the client disconnects, or stalls in a frame whose memory others need.
     async fn wait_for_event(&mut self, stopping: bool) -> Result<(), EndReason> {
         let may_read = !stopping && self.may_execute_next();
         if !may_read {
@@ -729,7 +761,8 @@ impl Connection {
         let account = self.kept.account();
         let memory = frame_memory(&mut self.reserved_bytes);
         let reserved = memory.as_ref().map_or(0, |it| it.reservation.bytes());
-        // The account may fill up during the wait.
+        // Limits a read to the reserved bytes plus one small frame while the account is tight. This
+        // is a closure because the account may become tight during the wait.
         let limit = move |received| {
             if account.is_tight() {
                 reserved.saturating_sub(received) + SIZE_LEN + SMALL_FRAME_BYTES

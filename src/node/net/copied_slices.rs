@@ -1,7 +1,7 @@
 //! The buffer through which a thread sends short file slices. It keeps the latest of them, because
 //! all followers and groups ask for a new batch within moments, and each read is a system call.
 //!
-//! Its size is fixed, it keeps no file open, and it forgets everything after any truncation.
+//! Its size is fixed, it keeps no file open, and it is emptied after any file has been truncated.
 
 use std::ops::Range;
 use std::sync::{Arc, Weak};
@@ -22,8 +22,10 @@ pub(super) struct CopiedSlices {
     truncations: u64,
 }
 
+/// A range of a file whose bytes are in the buffer.
 struct Copied {
-    /// The weak reference prevents that another file gets the same address.
+    /// Files are compared by pointer. The weak reference keeps another file from getting this one's
+    /// address.
     file: Weak<File>,
     position: u64,
     in_buffer: Range<usize>,
@@ -49,7 +51,8 @@ impl CopiedSlices {
         }
     }
 
-    /// The place of a slice in the buffer; `None` if that is full, or the read would wait for the disk.
+    /// Copies a slice into the buffer unless it is there already, and returns its range. `None` if
+    /// the buffer is full, or the read would wait for the disk.
     pub(super) fn copy(&mut self, slice: &FileSlice) -> Option<Range<usize>> {
         if let Some(found) = self.slices.iter().rev().find_map(|it| it.place_of(slice)) {
             return Some(found);
@@ -83,6 +86,7 @@ impl CopiedSlices {
 }
 
 impl Copied {
+    /// The range of `slice` in the buffer, if this copy starts with it.
     fn place_of(&self, slice: &FileSlice) -> Option<Range<usize>> {
         let is_same = self.position == slice.position
             && self.file.as_ptr() == Arc::as_ptr(&slice.file)

@@ -1,4 +1,7 @@
 //! Reserves memory for the frame that a connection receives, and limits its reads to that.
+//!
+//! Reservations are made in the `MemoryAccount` ("the account"), which is *tight* when it is so
+//! full that every read needs a reservation, and *short* while some connection waits for memory.
 
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
@@ -12,14 +15,16 @@ use super::{Route, Service};
 use barnabas_protocol::frame::{FrameBuffer, SIZE_LEN};
 use barnabas_security::session::Session;
 
-/// A connection may read this much without a reservation. It shows where a request goes.
+/// A connection may read this much without a reservation. It is enough to determine the `Route` of
+/// a request.
 pub(super) const SMALL_FRAME_BYTES: usize = 4 << 10;
 /// The input that a connection keeps outside the account of memory: what it reads without a reservation.
 pub(super) const UNCOUNTED_BYTES: usize = 2 * SMALL_FRAME_BYTES + SIZE_LEN;
 
 /// A request of the size that producers allow by default is reserved at once, so that it never waits halfway.
 const FIRST_STEP_BYTES: usize = (1 << 20) + (128 << 10);
-/// Beyond that, a client gets so many times what it has sent.
+/// The reservation of a larger frame grows to this multiple of the bytes received so far, so a
+/// client cannot reserve much more than it sends.
 const STEP_FACTOR: usize = 4;
 
 /// The memory of one frame, from its first bytes to the end of its handler.
@@ -29,11 +34,13 @@ pub(super) struct FrameMemory {
     /// What the reservation has to grow to before the connection goes on.
     wanted: usize,
     pub(super) watch: StallWatch,
+    /// Set after each read from the client, and cleared by `watch`.
     pub(super) has_progressed: AtomicBool,
 }
 
 impl FrameMemory {
-    /// Waits for what [`ArrivingFrame::try_reserve`] has not got. `on_check` runs each second.
+    /// Waits for the memory that `ArrivingFrame::try_reserve` could not get. `on_check` runs each
+    /// second.
     pub(super) async fn wait(&mut self, frame: ArrivingFrame<'_>, on_check: impl Fn()) {
         let purpose = || {
             on_check();
@@ -59,6 +66,7 @@ impl ArrivingFrame<'_> {
         self.service.route(self.session, self.received)
     }
 
+    /// The queue of the account in which this frame waits, given its route.
     fn purpose_on(&self, route: Route) -> Purpose {
         match route {
             Route::ToSlowDisk => Purpose::WriteToSlowDisk,
@@ -107,7 +115,9 @@ impl ArrivingFrame<'_> {
     }
 }
 
-/// Removes the next frame, and returns it with the memory that it may keep.
+/// Removes the next frame, and returns it with the number of bytes that it keeps allocated. A frame
+/// that shares the read buffer keeps all of it alive, so it is copied out while the account is
+/// tight.
 pub(super) fn take_frame(
     frames: &mut FrameBuffer,
     size: usize,

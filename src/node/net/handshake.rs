@@ -77,6 +77,7 @@ fn disconnected(error: io::Error) -> HandshakeError {
     HandshakeError::Disconnected(Some(error))
 }
 
+/// Classifies a read error as a client without TLS, a TLS error, or a lost connection.
 fn failure(error: io::Error) -> HandshakeError {
     match error.downcast::<Error>() {
         // A listener with TLS reads the size of a Kafka request as an unknown type of record.

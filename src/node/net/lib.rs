@@ -14,8 +14,8 @@
 //! - `budget`: the limits of Kafka's options that all connections share.
 //! - `memory_limits`: the most memory for one frame, request or response.
 //! - `memory_account`: counts the memory of all requests and responses, and queues those that need more.
-//! - `frame_memory`: reserves it for a frame.
-//! - `stall`: notices a client that keeps it without progress.
+//! - `frame_memory`: reserves that memory for a request frame.
+//! - `stall`: detects a client that holds memory without making progress.
 //! - `login_memory`: the memory of unfinished logins.
 //! - `buffers`: one read buffer for each thread.
 //! - `transport`: sends and receives with or without TLS.
@@ -86,8 +86,8 @@ pub trait Service: Send + Sync + 'static {
         None
     }
 
-    /// Where a request goes, as far as the first bytes of its frame show. This is asked only while
-    /// memory is tight.
+    /// Classifies a request by the first bytes of its frame, which decides how soon it gets memory.
+    /// This is called only while memory is scarce.
     fn route(&self, _: &Arc<Session>, _received: &[u8]) -> Route {
         Route::Usual
     }
@@ -101,8 +101,9 @@ pub trait Service: Send + Sync + 'static {
         frame: Bytes,
     ) -> BoxFuture<'static, Result<EncodedReply, CloseConnection>>;
 
-    /// Executes leading requests where they lie, if that needs no waiting, and passes on their
-    /// replies. Returns the bytes of their frames; `None` if the first request needs [`Self::call`].
+    /// Executes the first requests directly in the read buffer, if that needs no waiting, and
+    /// passes on their replies. Returns the bytes of their frames; `None` if the first request
+    /// needs [`Self::call`].
     fn call_immediately(&self, _: &Arc<Session>, _: Received<'_>, _: Replies<'_>) -> Option<usize> {
         None
     }
@@ -116,7 +117,8 @@ pub trait Service: Send + Sync + 'static {
 pub enum LargeFrame {
     /// The limit is high enough now.
     Allowed,
-    /// Kafka would read the frame, so a producer gets an error instead of a closed connection.
+    /// The frame is too large only for this node's memory. Kafka would read it, so a producer gets
+    /// an error instead of a closed connection.
     BeyondMemory,
     Forbidden,
 }

@@ -51,7 +51,7 @@ pub struct Listener {
     socket: TcpListener,
 }
 
-/// What the broker listeners of a node share, or its controller listeners.
+/// What the listeners of one role share. The broker and the controller each have their own group.
 #[derive(Clone)]
 pub struct ListenerGroup {
     pub connections: Arc<Connections>,
@@ -69,6 +69,7 @@ pub struct ListenerGroup {
 pub struct ServingListener {
     pub stats: Arc<ListenerStats>,
     connections: Arc<Connections>,
+    /// A message on this stops the accepting task, which then drops the receiver.
     closing: watch::Sender<()>,
 }
 
@@ -150,6 +151,7 @@ impl Listener {
 struct Acceptor {
     listener: Listener,
     group: ListenerGroup,
+    /// Whether this is the inter-broker listener, which may exceed `max.connections`.
     is_protected: bool,
     context: Arc<ListenerContext>,
 }
@@ -237,8 +239,9 @@ impl Acceptor {
         }
     }
 
-    /// Waits until a new connection has a descriptor outside the reserve of the node. It may come
-    /// from a follower, so a connection that is idle has to make room.
+    /// Waits until a new connection has a file descriptor outside the range that the node reserves
+    /// for itself. The controller and inter-broker listeners may use part of that reserve. The
+    /// connection may come from a follower, so idle connections are closed to make room.
     async fn wait_for_descriptor(
         &self,
         stream: TcpStream,
@@ -254,6 +257,7 @@ impl Acceptor {
         }
         loop {
             let freed = self.group.connections.connection_closed();
+            // Duplicating the socket moves it to the lowest free descriptor.
             if let Some(copy) = stream
                 .try_clone()
                 .ok()
@@ -276,6 +280,8 @@ impl Acceptor {
         }
     }
 
+    /// Registers a connection and starts its task on a worker, unless its address has reached
+    /// `max.connections.per.ip`.
     fn start_connection(&self, limits: &ConnectionLimits, stream: TcpStream, peer: SocketAddr) {
         let listener = &self.listener.name;
         let slot = self.group.workers.reserve_slot();

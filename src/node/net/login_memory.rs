@@ -1,5 +1,6 @@
-//! The memory of unfinished logins. Strangers must not make clients wait, so it is no part of the account
-//! of requests, and those that hold the most are closed when it is full.
+//! Limits the memory of partly received login messages. Unauthenticated peers must not make other
+//! clients wait, so this is separate from the memory of requests. When it is full, the connections
+//! with the largest messages are closed.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -33,10 +34,11 @@ struct Key {
 struct State {
     used: usize,
     next_number: u64,
+    /// The start time and the session of each unfinished message.
     holders: BTreeMap<Key, (Instant, Arc<Session>)>,
 }
 
-/// An unfinished message, until it is dropped.
+/// Counts the bytes of an unfinished message until it is dropped.
 pub(super) struct Charge<'a> {
     memory: &'a LoginMemory,
     key: Key,
@@ -50,10 +52,11 @@ impl LoginMemory {
         }
     }
 
-    /// Counts a message. Beyond the capacity, overdue logins are closed, and then the largest. Of equal
-    /// ones the newest goes, so that the others can finish.
+    /// Counts a message. Beyond the capacity, overdue logins are closed, and then the largest.
+    /// Among messages of equal size the newest is closed, so that the others can finish.
     pub(super) fn charge(&self, bytes: usize, session: &Arc<Session>) -> Charge<'_> {
-        // Any size fits beside some small messages.
+        // A message counts for at most two thirds of the capacity, so that even the largest one
+        // fits together with some small ones.
         let bytes = bytes.min(self.capacity / 3 * 2);
         let mut state = self.state.lock();
         state.used += bytes;

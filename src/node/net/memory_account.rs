@@ -1,13 +1,21 @@
-//! Counts the memory that the requests and responses of one role hold, and decides who waits for more.
+//! Counts the memory of the requests and responses of one role (broker or controller), and decides
+//! which connection has to wait for more. This count is called the *account*.
 //!
-//! Memory is either *reserved* before it is used, as for a frame or the execution of a large request, or
-//! *kept*, which is counted afterwards: unsent responses, and what a waiting request still has. Nobody
-//! is refused here. A connection that gets no reservation stops reading, and keeps its place in a queue.
+//! Memory is either *reserved* before it is used, as for a frame or the execution of a large
+//! request, or *kept*, which is counted afterwards: unsent responses, and what a waiting request
+//! still has. No request is refused here. A connection that gets no reservation stops reading, and
+//! keeps its place in a queue.
 //!
-//! Each [`Purpose`] has its own queue, and may fill the account only to its own level. Work that has begun
-//! can therefore end, and small requests go on while large ones wait. Two rules prevent a deadlock and
-//! starvation: the first of a queue may exceed the level if no other of that queue does, and a user who
-//! holds little passes the queues. The nodes of the cluster are one user, for whom much more is little.
+//! Each `Purpose` has its own queue and its own *level*: the share of the capacity up to which its
+//! reservations are granted. Later stages of a request and small requests have higher levels, so
+//! work that has begun can end, and small requests go on while large ones wait. Two rules prevent
+//! deadlock and starvation. One reservation per purpose may exceed the level, if it is first in its
+//! queue. And a user who holds at most 1/32 of the capacity skips the queues. The other nodes of
+//! the cluster count as one user, who skips them while it holds at most a quarter of the node's
+//! memory.
+//!
+//! The account is *tight* while it uses more than an eighth of the node's memory, and *short* while
+//! any reservation is waiting.
 
 use std::collections::BTreeMap;
 use std::hash::{BuildHasher, RandomState};
@@ -28,9 +36,11 @@ const LOGGER: &str = "barnabas::net::connection";
 
 /// How often a waiter checks whether its purpose or the capacity has changed.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
+/// The least time between two measurements of the memory of the process.
 const MEASUREMENT_INTERVAL: Duration = Duration::from_millis(100);
 /// Users share these counters by their hashes, so that invented names take no memory.
 const USERS: usize = 256;
+/// The number of variants of `Purpose`, which index the arrays of the account.
 const PURPOSES: usize = 6;
 
 /// What memory is reserved for, by rising level.
@@ -38,7 +48,8 @@ const PURPOSES: usize = 6;
 pub enum Purpose {
     /// A response that is built in pieces. Unsent responses above its level would stop all reading.
     Listing,
-    /// A write to a directory whose disk is slow. It would only keep its memory, so it never exceeds its level.
+    /// A write to a directory whose disk is slow. It would hold its memory while it waits for the
+    /// disk, so it may never exceed its level.
     WriteToSlowDisk,
     Frame,
     /// Decoding a large request, and building its response.
@@ -50,7 +61,8 @@ pub enum Purpose {
 }
 
 impl Purpose {
-    /// The sixteenths of the capacity that it may fill.
+    /// How full the account may be after a reservation for this purpose, in sixteenths of the
+    /// capacity.
     fn level(self) -> usize {
         match self {
             Self::Listing => 8,
@@ -62,7 +74,7 @@ impl Purpose {
     }
 }
 
-/// On whose behalf memory is held.
+/// The user for whom memory is held, as an index into `MemoryAccount::of_holders`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Holder(u16);
 
@@ -74,22 +86,29 @@ impl Holder {
 /// The memory of the requests of one role.
 #[derive(Debug)]
 pub struct MemoryAccount {
+    /// The memory of the whole node (`node.memory.bytes`).
     node_bytes: usize,
+    /// The bytes available to requests and responses. `measure` lowers it as other memory grows.
     capacity: AtomicUsize,
     /// All reserved and kept bytes.
     used: AtomicUsize,
-    /// The part of that for unsent and pending responses. It is never reserved first, so only the end of
-    /// all reading bounds it.
+    /// The part of `used` for unsent and pending responses. Responses are not reserved in advance,
+    /// so the only way to bound them is to stop reading requests.
     in_responses: AtomicUsize,
+    /// The part of `used` that each `Holder` has.
     of_holders: [AtomicUsize; USERS],
     hasher: RandomState,
+    /// The length of each queue, readable without the lock.
     waiters: [AtomicUsize; PURPOSES],
     /// Whether a reservation exceeds the level of each purpose.
     is_exceeded: [AtomicBool; PURPOSES],
+    /// The waiting reservations of each purpose, each with the signal that wakes it.
     queues: Mutex<[BTreeMap<Place, Arc<Notify>>; PURPOSES]>,
+    /// The next value of `Place::number`.
     next_number: AtomicU64,
     measured_at: Mutex<Option<Instant>>,
     became_short: Notify,
+    /// The number of reservations that were granted after a wait.
     waits: AtomicU64,
     waited_ms: AtomicU64,
     /// The connections that were closed because they kept memory without progress.
@@ -136,7 +155,8 @@ impl MemoryAccount {
         })
     }
 
-    /// Users without a login differ by their addresses.
+    /// Returns the counter for the user of a session. Anonymous users are told apart by their IP
+    /// addresses. Index 0 is left out, because it is `Holder::NODES`.
     pub fn holder_of(&self, session: &Session) -> Holder {
         let address = (session.principal == Principal::ANONYMOUS).then(|| session.peer.ip());
         let hash = self.hasher.hash_one((session.principal.name(), address));
@@ -149,7 +169,7 @@ impl MemoryAccount {
         self.used.load(Relaxed) > self.node_bytes / 8
     }
 
-    /// Whether somebody waits for memory.
+    /// Whether any reservation is waiting for memory.
     pub(super) fn is_short(&self) -> bool {
         self.waiters.iter().any(|it| it.load(SeqCst) > 0)
     }
@@ -193,7 +213,7 @@ impl MemoryAccount {
         }
     }
 
-    /// Follows the memory that the process uses for everything else.
+    /// Adjusts the capacity to the memory that the process uses outside this account.
     fn measure(&self) {
         let (Some(mut last), now) = (self.measured_at.try_lock(), clock::now()) else {
             return;
@@ -201,7 +221,9 @@ impl MemoryAccount {
         if last.is_none_or(|at| now >= at + MEASUREMENT_INTERVAL) {
             *last = Some(now);
             let used = self.used.load(Relaxed);
-            // The allocator keeps freed frames for a second, in which a crowd can free much of a small node.
+            // The allocator keeps freed frames for a second, and with many clients these can be
+            // much of a small node's memory. A tight account therefore releases them before it
+            // measures.
             let all = if self.is_tight() {
                 memory::release()
             } else {
@@ -209,7 +231,9 @@ impl MemoryAccount {
             };
             let other = all.saturating_sub(used + memory::kept_for_failover());
             let capacity = capacity_beside(other, self.node_bytes);
-            // Reserved bytes that have not arrived would pass for freed state.
+            // Bytes that are reserved but have not arrived count in `used` without occupying
+            // memory, which makes `other` too low. So the capacity may rise only while little is
+            // reserved.
             if used.saturating_sub(self.in_responses.load(Relaxed)) <= self.node_bytes / 32 {
                 self.capacity.store(capacity, Relaxed)
             } else {
@@ -218,13 +242,15 @@ impl MemoryAccount {
         }
     }
 
-    /// Unless this holds, only users who hold little may begin a request.
+    /// Whether responses take at most half of the capacity. Beyond that, only users who may skip
+    /// the queues get a reservation.
     pub fn has_room_for_responses(&self) -> bool {
         self.in_responses.load(SeqCst) <= self.capacity.load(Relaxed) / 2
     }
 
-    /// Whether requests that had all begun in time have got more responses than the node can keep.
-    /// `own` are the bytes of the caller.
+    /// Whether the responses of other connections take more than three quarters of the capacity.
+    /// This happens when many admitted requests all get large responses. `own` is the size of the
+    /// caller's unsent responses.
     pub(super) fn is_overrun(&self, own: usize) -> bool {
         self.in_responses.load(Relaxed).saturating_sub(own) > self.capacity.load(Relaxed) / 4 * 3
     }
@@ -255,7 +281,9 @@ impl MemoryAccount {
     }
 }
 
-/// Half of a node's memory, and less once its stored state has taken a quarter.
+/// The capacity of an account when the process uses `other_bytes` for everything else. Both
+/// together get three quarters of the node's memory, but the account gets at least a sixth and at
+/// most half.
 fn capacity_beside(other_bytes: usize, node_bytes: usize) -> usize {
     (node_bytes / 4 * 3)
         .saturating_sub(other_bytes)
@@ -275,6 +303,7 @@ struct Reserved {
     exceeds: Option<Purpose>,
     /// The number that orders this reservation in every queue. It is assigned at the first wait.
     number: Option<u64>,
+    /// When the current wait began; `None` once the bytes are granted.
     waits_since: Option<Instant>,
 }
 
@@ -289,7 +318,9 @@ impl Reservation {
         self.0.try_grow(total, purpose, is_first)
     }
 
-    /// Waits until the reservation has `total` bytes. A cancelled wait keeps its place for the next one.
+    /// Waits until the reservation has `total` bytes. A cancelled wait keeps its place in the queue
+    /// for the next call. `purpose` is called again each second, since a disk may have become slow
+    /// or recovered.
     pub async fn grow(&mut self, total: usize, session: &Session, purpose: impl Fn() -> Purpose) {
         let this = &mut *self.0;
         let account = this.account.clone();
@@ -327,12 +358,16 @@ impl Reservation {
 }
 
 impl Reserved {
+    /// Grows to `total` bytes if the rules allow it now. `is_first` means that no other reservation
+    /// is ahead of this one in the queue of `purpose`.
     fn try_grow(&mut self, total: usize, purpose: Purpose, is_first: bool) -> bool {
         let bytes = total.saturating_sub(self.bytes);
         let account = &*self.account;
+        // A nearly empty account does not need an accurate capacity, so it skips the measurement.
         if account.used.load(Relaxed) + bytes > account.node_bytes / 128 {
             account.measure();
         }
+        // As long as the account does not become tight, the levels need no check.
         let has_room = is_first && account.take_within(bytes, account.node_bytes / 8);
         if !has_room && !self.take_when_tight(bytes, purpose, is_first) {
             return false;
@@ -350,10 +385,15 @@ impl Reserved {
         true
     }
 
+    /// Adds `bytes` to `used` if the holder may skip the queue, if they fit within the level of
+    /// `purpose`, or if this reservation may exceed that level. Returns whether it added them.
     #[cold]
     fn take_when_tight(&mut self, bytes: usize, purpose: Purpose, is_first: bool) -> bool {
         let account = &*self.account;
         let capacity = account.capacity.load(Relaxed);
+        // A holder with at most `little` bytes skips the queue, as long as the whole account stays
+        // within `limit`. That limit is above the capacity, so these holders are served even when
+        // others have filled the account.
         let (little, limit) = match self.holder {
             Holder::NODES => (account.node_bytes / 4, usize::MAX),
             _ if purpose == Purpose::SmallRequest => (capacity / 32, capacity / 2 * 3),
@@ -371,15 +411,20 @@ impl Reserved {
         may_exceed && self.account.take_within(bytes, usize::MAX)
     }
 
-    /// Decides whether the first of a queue gets bytes that do not fit.
+    /// Tries to claim the right to exceed the level of `purpose`, for the first reservation of a
+    /// queue whose bytes do not fit. Only one reservation per purpose has that right, and keeps it
+    /// until it is dropped. A small request is let through without claiming it.
     fn may_exceed(&mut self, bytes: usize, purpose: Purpose) -> bool {
         let account = &*self.account;
         let capacity = account.capacity.load(Relaxed);
         let used = account.used.load(SeqCst);
         let has_few_responses = account.in_responses.load(SeqCst) <= capacity / 4;
+        // Exceeding a level leads to more responses. There is leeway for them if responses take
+        // little memory, or a moderate amount while the account is still within its capacity.
         let has_leeway =
             has_few_responses || (used <= capacity && account.has_room_for_responses());
-        // A large one first gives the others the time to make room.
+        // A large reservation first waits a second for others to free memory, unless they hold too
+        // little for that to help.
         let has_waited = || {
             used.saturating_sub(self.bytes) <= capacity / 4
                 || self
@@ -389,9 +434,10 @@ impl Reserved {
         let is_due = match purpose {
             Purpose::WriteToSlowDisk => return false,
             Purpose::SmallRequest => return has_few_responses,
+            // Up to a sixteenth of the capacity counts as small, and needs no such wait.
             _ if bytes <= capacity / 16 => has_leeway,
-            // Listings are admitted only while so little memory is in use that a steady crowd of
-            // waiting fetches could keep them out for ever.
+            // Listings have the lowest level, so the memory of many waiting fetches could keep them
+            // out forever. They therefore need only leeway, and not few responses.
             Purpose::Listing => has_leeway && has_waited(),
             Purpose::Frame | Purpose::Execution | Purpose::FrameBesideSlowDisk => {
                 has_few_responses && has_waited()
@@ -414,12 +460,13 @@ impl Drop for Reserved {
 
 /// A place in a queue, until it is dropped.
 ///
-/// Only the first waiter is woken, and wakes the next when it leaves. So each has mostly been executed, and
-/// its response counted, before the next one decides.
+/// Only the first waiter is woken, and wakes the next when it leaves. So a request has usually been
+/// executed, and its response counted, before the next waiter checks for room.
 struct Waiter<'a> {
     account: &'a MemoryAccount,
     purpose: Purpose,
     place: Place,
+    /// Notified when this waiter is first in its queue and should try again.
     turn: Arc<Notify>,
 }
 
@@ -455,7 +502,8 @@ impl Drop for Waiter<'_> {
     }
 }
 
-/// The memory that a connection keeps without a reservation.
+/// The memory that a connection holds without a reservation. It is counted after the fact, so it
+/// never waits and is never refused.
 #[derive(Debug)]
 pub(super) struct KeptMemory {
     account: Arc<MemoryAccount>,
@@ -489,6 +537,7 @@ impl KeptMemory {
     pub(super) fn set(&mut self, in_requests: usize, in_responses: usize) {
         let account = &*self.account;
         let bytes = in_requests + in_responses;
+        // A decrease wraps around, and the wrapping `fetch_add` then subtracts it.
         let change = in_responses.wrapping_sub(self.in_responses);
         if change != 0 {
             account.in_responses.fetch_add(change, SeqCst);

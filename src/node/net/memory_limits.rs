@@ -5,10 +5,11 @@ use barnabas_os::memory;
 use barnabas_protocol::layout::DEFAULT_BYTES_MAX;
 
 const REQUEST_BYTES_MIN: usize = 1 << 20;
-/// A commit of 600,000 partitions fits.
+/// The default of `one_request` on a large node. An OffsetCommit of 600,000 partitions fits.
 const DEFAULT_REQUEST_BYTES_MAX: usize = DEFAULT_BYTES_MAX / 2;
 /// The room in a request for all that is not its largest batch.
 const BATCH_OVERHEAD_BYTES: usize = 1 << 20;
+/// The least memory for all unfinished login messages together.
 const LOGINS_BYTES: usize = 8 << 20;
 /// The memory for logins has room for this many messages of the largest permitted size.
 const LOGIN_MESSAGES: usize = 16;
@@ -16,16 +17,21 @@ const LOGIN_MESSAGES: usize = 16;
 /// The limits in bytes, for each role of a node.
 #[derive(Clone, Copy, Debug)]
 pub struct MemoryLimits {
+    /// The size of a request on the wire.
     pub one_frame: usize,
     /// The options of a topic can raise `one_frame` to this.
     one_frame_max: usize,
+    /// The memory for decoding and executing a client's request (`request.memory.max.bytes`).
     pub one_request: usize,
-    /// A follower cannot shorten its Fetch, so no option lowers this limit.
+    /// The same for a request of another node. A follower cannot shorten its Fetch, so no option
+    /// lowers this limit.
     pub one_request_of_node: usize,
     pub one_response: u32,
     /// A response that is built in pieces is in memory only once, so it may be larger.
     pub one_listing: usize,
+    /// All unfinished login messages together.
     pub(crate) logins: usize,
+    /// All incremental fetch sessions together.
     pub fetch_sessions: usize,
 }
 
@@ -58,6 +64,7 @@ impl MemoryLimits {
             .clamp(self.one_frame, self.one_frame_max)
     }
 
+    /// The default limits for a node with `node` bytes of memory.
     pub(crate) fn within(node: usize) -> Self {
         Self {
             one_frame: node / 8,
@@ -84,6 +91,7 @@ pub fn asked_frame_bytes(config: &BrokerConfig) -> usize {
     }
 }
 
+/// Caps `bytes` at the largest size that the `i32` length prefix of a frame can express.
 fn frame_size(bytes: usize) -> u32 {
     i32::try_from(bytes).unwrap_or(i32::MAX).unsigned_abs()
 }

@@ -19,7 +19,8 @@ use barnabas_protocol::frame::{BadFrame, FrameBuffer, SIZE_LEN};
 use barnabas_protocol::simple_produce::without_records;
 use barnabas_security::session::Session;
 
-/// The part of an unfinished message that is not counted. Usual messages are smaller.
+/// An unfinished message counts against `LoginMemory` only once more than this has arrived. Usual
+/// messages are smaller.
 const UNCOUNTED_BYTES: usize = 16 << 10;
 
 /// A connection on which requests and responses alternate, as during a login.
@@ -32,7 +33,8 @@ pub(super) struct Socket<'a> {
 }
 
 impl Socket<'_> {
-    /// Returns `None` at the end of the stream.
+    /// Reads the next frame, which may have at most `limit` bytes. Returns `None` at the end of the
+    /// stream.
     pub(super) async fn read_frame(
         &mut self,
         limit: usize,
@@ -84,7 +86,7 @@ impl Socket<'_> {
         }
     }
 
-    /// Returns `None` if the connection has ended.
+    /// Reads once, at most `bytes`. Returns `None` if the connection has ended.
     async fn read_at_most(&mut self, bytes: usize) -> Option<()> {
         self.release_buffer();
         tokio::task::coop::consume_budget().await;
@@ -120,12 +122,14 @@ pub(super) fn describe_bad_frame(bad: BadFrame, options: &str) -> String {
     }
 }
 
+/// Whether the four bytes that were read as a frame's size begin an HTTP request.
 fn is_http_method(size: usize) -> bool {
     u32::try_from(size).is_ok_and(|size| matches!(&size.to_be_bytes(), b"GET " | b"HEAD"))
 }
 
 /// Reads available bytes; returns their number, 0 at the end of the stream. The connection holds no
-/// read buffer while it waits for input. `limit` returns the most bytes to add to so many received ones.
+/// read buffer while it waits for input. `limit` gets the number of buffered bytes, and returns how
+/// many more may be read.
 pub(super) async fn read_available(
     stream: &TcpStream,
     transport: &mut Transport,
@@ -156,6 +160,7 @@ pub(super) async fn read_available(
     .await
 }
 
+/// Gives the read buffer back to the thread, if this connection has it.
 pub(super) fn release_buffer(frames: &mut FrameBuffer) {
     if let Some(buffer) = frames.release_buffer() {
         buffers::return_read_buffer(buffer);

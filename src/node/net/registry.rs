@@ -3,6 +3,10 @@
 //!
 //! To close a connection, its socket's reading half is shut down: requests that have arrived still
 //! get their responses. One task closes idle connections; it sleeps until the next may expire.
+//!
+//! A controller may *watch for the exit* of this process: it keeps an idle connection, and takes a
+//! silent close as evidence that the process has ended. Before such a connection is closed for any
+//! other reason, it gets a few bytes, the *sign of life*.
 
 use std::collections::HashMap;
 use std::net::{IpAddr, Shutdown, SocketAddr};
@@ -27,8 +31,8 @@ const LOGGER: &str = "barnabas::net::registry";
 /// The shortest and the longest pause between two searches for idle connections.
 const IDLE_CHECK_INTERVAL_MIN: Duration = Duration::from_millis(10);
 const IDLE_CHECK_INTERVAL_MAX: Duration = Duration::from_secs(1);
-/// What precedes the end of a connection that watches for the exit of this process, if the process
-/// goes on. It bypasses TLS, where it is the header of an invalid record.
+/// The bytes that show a watching controller that only the connection ends, and not this process.
+/// They bypass TLS, where they are the header of an invalid record.
 const SIGN_OF_LIFE: [u8; 5] = [0; 5];
 
 /// All open connections of a group of listeners.
@@ -133,7 +137,8 @@ impl Connections {
         state.count_by_listener.get(listener).copied().unwrap_or(0)
     }
 
-    /// The sessions of all identified clients, each with its connect in milliseconds since 1970.
+    /// The sessions of all identified clients, each with the time of its connect in milliseconds
+    /// since 1970.
     pub(super) fn sessions(&self) -> Vec<(Arc<Session>, i64)> {
         let origin_ms = clock::wall_ms().saturating_sub_unsigned(self.elapsed_ms());
         let state = self.state.lock();
@@ -209,7 +214,7 @@ impl Connections {
         })
     }
 
-    /// Closes all connections and those that follow, or ends that.
+    /// While `is_refusing` is set, all open connections are closed, and so is each new one.
     pub fn set_refusing(&self, is_refusing: bool) {
         let mut state = self.state.lock();
         state.is_refusing = is_refusing;
@@ -367,6 +372,7 @@ impl OpenConnection {
         self.request_close();
     }
 
+    /// Sends `SIGN_OF_LIFE` if the client watches for the exit of this process.
     fn deny_exit(&self) {
         if self.watches_exit.load(Ordering::SeqCst) {
             // A connection that watches for the exit of this process is idle, so this write can
@@ -394,7 +400,7 @@ impl ConnectionGuard {
         }
     }
 
-    /// Tells a client that watches for the exit of this process that only the connection ends.
+    /// Sends `SIGN_OF_LIFE` if the client watches for the exit of this process.
     pub(super) fn deny_exit(&self) {
         self.connection.deny_exit();
     }

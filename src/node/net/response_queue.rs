@@ -17,7 +17,7 @@ pub(super) const WAITING_REQUEST_BYTES: usize = 2 << 10;
 /// Consecutive responses up to this size are copied into one buffer and sent together.
 const SMALL_RESPONSE_BYTES: usize = 1 << 10;
 
-/// The places that an empty queue of responses keeps, so that the next request allocates none.
+/// The capacity that an empty queue keeps, so that the next request needs no allocation.
 const IDLE_QUEUE_CAPACITY: usize = 4;
 
 #[derive(Default)]
@@ -77,7 +77,7 @@ impl ResponseQueue {
         }
     }
 
-    /// Removes the ready responses at the front.
+    /// Removes the ready responses at the front, and joins consecutive small ones into one chunk.
     #[inline]
     pub(super) fn take_ready(&mut self) -> Chunks {
         let mut chunks = Chunks::new();

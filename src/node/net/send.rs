@@ -59,6 +59,8 @@ fn with_copies<T>(work: impl FnOnce(&mut CopiedSlices) -> T) -> T {
     })
 }
 
+/// Sends the leading chunks with one vectored write, copying short file slices into `copies`. Stops
+/// before the first slice that is long, is not cached or does not fit.
 fn try_send_copied(
     stream: &TcpStream,
     chunks: &[Chunk],

@@ -11,12 +11,13 @@ use super::memory_account::MemoryAccount;
 use barnabas_os::clock;
 
 const TICK: Duration = Duration::from_secs(1);
-/// The time without any progress.
+/// A client has stalled after this many ticks in a row without any transfer.
 const SILENT_TICKS_MAX: u8 = 10;
-/// The time with too little. Clients give up after 30 s by default (`request.timeout.ms`).
+/// A client has also stalled if one frame or write takes this many ticks in total. Clients give up
+/// after 30 s by default (`request.timeout.ms`).
 const TICKS_MAX: u8 = 40;
 
-/// The patience with one frame or one write.
+/// Measures how long one frame or one write has kept others waiting for memory.
 #[derive(Debug, Default)]
 pub(super) struct StallWatch {
     tick_ends_at: Option<Instant>,
@@ -25,8 +26,9 @@ pub(super) struct StallWatch {
 }
 
 impl StallWatch {
-    /// Returns when the client has stalled. `has_progressed` is set for each transfer. The caller may
-    /// cancel this for a transfer, and call it again.
+    /// Returns when the client has stalled. `has_progressed` is set for each transfer. The caller
+    /// may cancel this for a transfer, and call it again. `waits_for_client` returns false while
+    /// the delay is this node's own, such as a disk read.
     pub(super) async fn wait(
         &mut self,
         account: &MemoryAccount,

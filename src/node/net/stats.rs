@@ -19,13 +19,14 @@ pub struct ListenerStats {
     pub rejected: AtomicU64,
     /// The connections whose client has passed TLS and SASL.
     pub logins: AtomicU64,
-    /// The failures in TLS or SASL, also on the HTTP ports that use this listener's logins.
+    /// The failures in TLS or SASL, also on the HTTP ports that authenticate their users with this
+    /// listener's settings.
     pub failed_logins: AtomicU64,
     pub renewed_logins: AtomicU64,
     pub failed_renewals: AtomicU64,
     /// The times of the writes that had to wait for the client or for the disk.
     pub delayed_writes: Mutex<Histogram>,
-    /// Set if the listener takes signed tokens.
+    /// The state of the keys that verify OAUTHBEARER tokens, if the listener accepts signed ones.
     pub token_keys: OnceLock<Arc<Mutex<KeyStatus>>>,
 }
 

@@ -32,14 +32,17 @@ const KEPT_BYTES_MAX: usize = 64 << 10;
 const RECORD_BYTES_MAX: usize = 17 << 10;
 
 thread_local! {
+    // Encrypted input, as it comes from the socket.
     static RECEIVED: RefCell<Vec<u8>> = const { RefCell::new(Vec::new()) };
+    // Plaintext that is about to be encrypted.
     static DATA: RefCell<Vec<u8>> = const { RefCell::new(Vec::new()) };
+    // Encrypted records that are about to be sent.
     static OUTPUT: RefCell<Output> = const { RefCell::new(Output::new()) };
 }
 
 /// One TLS connection, without its socket.
 pub(super) struct TlsConnection {
-    /// Nothing after an error, which ends the connection.
+    /// `None` after an error, which ends the connection.
     rustls: Option<UnbufferedServerConnection>,
     /// Received bytes that were not processed: an incomplete record, unless `has_more_records`.
     received: Vec<u8>,
@@ -82,8 +85,9 @@ impl TlsConnection {
         self.rustls.as_ref()?.peer_certificates()
     }
 
-    /// Receives the next messages of the handshake. Returns the number of bytes, 0 at the end of the
-    /// stream, or fails with `WouldBlock`. The answer is unsent afterwards, also after an error.
+    /// Receives the next messages of the handshake. Returns the number of bytes, 0 at the end of
+    /// the stream, or fails with `WouldBlock`. The server's answer, or the alert after an error, is
+    /// left in `unsent` for the caller to flush.
     pub(super) fn continue_handshake(&mut self, stream: &TcpStream) -> io::Result<usize> {
         // The first request may arrive together with the end of the handshake.
         let mut early = BytesMut::new();
@@ -120,7 +124,8 @@ impl TlsConnection {
         let mut filled = 0;
         let mut bytes_without_data = 0;
         while filled == 0 {
-            // rustls limits empty records and new keys, but not both in turn.
+            // A client could keep this loop busy with records that carry no data. rustls limits
+            // runs of empty records and runs of key updates, but not an alternation of the two.
             if bytes_without_data > KEPT_BYTES_MAX {
                 return Err(self.fail(Error::General("too many records without data".into())));
             }
@@ -148,8 +153,8 @@ impl TlsConnection {
         Ok(filled)
     }
 
-    /// Receives and decrypts records; returns the number of bytes. `on_data` returns whether it has
-    /// space for more.
+    /// Receives and decrypts records; returns the number of bytes. `room` is the free space of the
+    /// reader. `on_data` gets each decrypted payload, and returns whether it has space for more.
     fn receive_records(
         &mut self,
         stream: &TcpStream,
@@ -221,6 +226,7 @@ impl TlsConnection {
         }
     }
 
+    /// Runs `encrypt` and sends its records. What the socket does not accept is stored in `unsent`.
     fn encrypt_and_send(
         &mut self,
         stream: &TcpStream,
@@ -259,6 +265,7 @@ impl TlsConnection {
         processed
     }
 
+    /// Drops the TLS state, so that every later call fails, and converts the error.
     fn fail(&mut self, error: Error) -> io::Error {
         self.rustls = None;
         io::Error::other(error)
@@ -381,6 +388,7 @@ impl TlsConnection {
     }
 }
 
+/// The buffer size with which a retry would succeed; `None` if no retry can.
 fn encode_failure(error: EncodeError) -> Option<usize> {
     match error {
         EncodeError::InsufficientSize(InsufficientSizeError { required_size }) => {
@@ -390,6 +398,7 @@ fn encode_failure(error: EncodeError) -> Option<usize> {
     }
 }
 
+/// Like `encode_failure`, for application data.
 fn encrypt_failure(error: EncryptError) -> Option<usize> {
     match error {
         EncryptError::InsufficientSize(InsufficientSizeError { required_size }) => {

@@ -25,7 +25,8 @@ impl Output {
         }
     }
 
-    /// Appends what `encode` writes. It fails with the size that it needs, or for good with `None`.
+    /// Appends what `encode` writes. If `encode` returns `Err(Some(size))`, the buffer grows by
+    /// that size and it is called again. `Err(None)` is final.
     pub(super) fn append(
         &mut self,
         mut encode: impl FnMut(&mut [u8]) -> Result<usize, Option<usize>>,
@@ -43,7 +44,7 @@ impl Output {
         }
     }
 
-    /// Returns the records, and begins anew.
+    /// Returns the records, and empties the buffer.
     pub(super) fn take(&mut self) -> &[u8] {
         let end = std::mem::replace(&mut self.end, OUTPUT_OFFSET);
         self.buffer.get(OUTPUT_OFFSET..end).unwrap_or_default()

@@ -19,6 +19,7 @@ const ENCRYPTED_BYTES_MAX: usize = (1 << 20) + (16 << 10);
 const WAITING_BYTES_MAX: usize = 16 << 20;
 const SMALL_PART_BYTES: usize = 128 << 10;
 
+/// The encrypted bytes of all connections that wait for their sockets.
 static WAITING_BYTES: AtomicUsize = AtomicUsize::new(0);
 
 /// A share of [`WAITING_BYTES`], until it is dropped.
@@ -37,6 +38,7 @@ impl Drop for WaitingBytes {
     }
 }
 
+/// How many bytes to encrypt at once. It is less while slow clients leave much data unsent.
 fn part_bytes() -> usize {
     if WAITING_BYTES.load(Ordering::Relaxed) > WAITING_BYTES_MAX {
         SMALL_PART_BYTES

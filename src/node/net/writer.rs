@@ -52,6 +52,7 @@ pub(super) enum Progress {
     ReadEnds,
 }
 
+/// Called at each step of a write, so that the caller can tell a slow client from a slow disk.
 pub(super) type OnProgress<'a> = &'a (dyn Fn(Progress) + Sync);
 
 /// Sends all chunks in order and leaves `chunks` empty.
@@ -66,7 +67,8 @@ pub(super) async fn write_all(
         let done = match &rest[0] {
             _ if copied > 0 => advance(rest, copied),
             Chunk::Bytes(_) => write_leading_bytes(stream, rest, progress).await?,
-            // The failed copy has started a read, whose pages count as cached before they arrive.
+            // The failed copy has started a disk read. Its pages count as cached before they
+            // arrive, so sendfile(2) would block this thread.
             Chunk::File(slice) if send::is_short_and_uncached(slice) => {
                 write_from_disk(stream, slice.clone(), progress).await?;
                 1
@@ -79,7 +81,8 @@ pub(super) async fn write_all(
         rest = &mut rest[done..];
         if copied > 0 {
             progress(Progress::Sent);
-            // Each slice counts for the turn of this task, as it does with sendfile(2).
+            // Each file slice, which is every second chunk, is charged to tokio's cooperative
+            // budget, as it is with sendfile(2).
             for _ in 0..=done / 2 {
                 tokio::task::coop::consume_budget().await;
             }
@@ -119,6 +122,7 @@ async fn write_leading_bytes(
     let count = slices.len();
     let more = chunks.len() > count;
     let mut rest = &mut slices[..];
+    // Skips leading empty slices, for which a write of 0 bytes would look like an error.
     IoSlice::advance_slices(&mut rest, 0);
     while !rest.is_empty() {
         let sent = socket::send_bytes(stream, rest, more).await?;
@@ -131,6 +135,8 @@ async fn write_leading_bytes(
     Ok(count)
 }
 
+/// Sends a file slice with sendfile(2) while it is in the page cache. From the first part that is
+/// not, the rest is read on the blocking thread pool.
 async fn write_file_slice(
     stream: &TcpStream,
     slice: &FileSlice,
