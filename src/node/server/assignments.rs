@@ -30,7 +30,8 @@ const RETRY_DELAY: Duration = Duration::from_secs(1);
 /// The time after which a request without a response is sent again.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Reports each change until the node stops. Heartbeats report what `failed` receives.
+/// Reports each change until the node stops. The ids of failed directories go to `failed`, from
+/// where the heartbeats take them.
 pub(super) fn report_directories(
     node: &NodeParts,
     channel: ControllerChannel,
@@ -73,6 +74,7 @@ pub(super) fn report_directories(
         });
 }
 
+/// Sends AssignReplicasToDirs for the `moved` replicas. Returns false if it must be sent again.
 async fn assign_replicas(
     channel: &ControllerChannel,
     mut request: AssignReplicasToDirsRequest,

@@ -18,7 +18,9 @@ const LOGGER: &str = "barnabas::server::authentication";
 /// nodes. Both are kept by the name of the listener.
 #[derive(Clone, Default)]
 pub(super) struct NodeSasl {
+    /// How this node's listeners authenticate their clients.
     listeners: BTreeMap<String, Arc<ListenerSasl>>,
+    /// The credentials that this node presents to the listeners of other nodes.
     logins: BTreeMap<String, Arc<Login>>,
 }
 
@@ -72,6 +74,8 @@ impl NodeSasl {
         Ok(sasl)
     }
 
+    /// Stores the credentials for connections to brokers. Incomplete ones are dropped on a node
+    /// that is only a controller. A broker keeps them, with a warning unless it is the only voter.
     fn add_inter_broker_login(
         &mut self,
         config: &BrokerConfig,

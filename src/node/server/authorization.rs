@@ -1,4 +1,7 @@
 //! Creates the authorizer that the options ask for, and warns of access control that does not work.
+//!
+//! A *former class* is an authorizer class other than `StandardAuthorizer` for which the built-in
+//! authorizer runs too.
 
 use super::fault::Fault;
 use super::preflight::StartPlan;
@@ -45,8 +48,10 @@ pub(super) fn new_authorizer(config: &BrokerConfig) -> Result<Option<Authorizer>
     Ok(None)
 }
 
-/// Kafka's voters must be super users. Clusters of earlier releases run without that if everyone is
-/// allowed, and must still elect a leader. With SASL they do so only under a former class.
+/// Decides whose quorum requests a controller accepts, besides those of super users, before it has
+/// loaded its ACLs. In Kafka, voters must be super users. Clusters of earlier releases run without
+/// that if `allow.everyone.if.no.acl.found` is set, and must still be able to elect a leader. With
+/// SASL, that exception applies only under a former class.
 pub(super) fn early_voters(
     config: &BrokerConfig,
     plan: &StartPlan,
@@ -69,7 +74,8 @@ pub(super) fn early_voters(
         .get(listener)
         .filter(|_| config.identifies_clients(listener));
     let own = of_certificates.map(|it| it.own_principals());
-    // The ACLs on the disk lack the latest changes, so they do not decide where super users can.
+    // The ACLs on disk may lack the latest changes. If this node's own certificate names a super
+    // user, the voters are taken to be super users, and those ACLs are not consulted.
     if own.iter().flatten().any(|it| authorizer.is_super_user(it)) {
         return Ok(EarlyVoters::Nobody);
     }

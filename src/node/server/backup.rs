@@ -1,4 +1,6 @@
 //! Starts the backup of a broker, and lets a broker of a restored cluster load its replicas.
+//!
+//! A *cut* is one saved state of the cluster in the backup, from which it can be restored.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -19,7 +21,8 @@ use barnabas_tiered_storage::TieredStorage;
 
 const LOGGER: &str = "barnabas::server::backup";
 
-/// A store that is away must not keep a new cluster from starting.
+/// The time limit for looking for a backup, so that an unreachable store does not keep a new
+/// cluster from starting.
 const LIST_TIMEOUT: Duration = Duration::from_secs(10);
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
@@ -38,6 +41,7 @@ pub(super) fn check_options(config: &BrokerConfig) -> Result<(), String> {
     Key::read(config).map(drop).map_err(|why| why.to_string())
 }
 
+/// The backup in the object store of tiered storage, with its key.
 fn archive(node: &NodeParts, tiered: &TieredStorage) -> Result<Archive, String> {
     let key = Key::read(node.options.startup_config()).map_err(|why| why.to_string())?;
     Ok(Archive {
@@ -46,7 +50,7 @@ fn archive(node: &NodeParts, tiered: &TieredStorage) -> Result<Archive, String> 
     })
 }
 
-/// Ends the start of a broker that joins a restored cluster with the disks of the former one.
+/// Refuses to start a broker that joins a restored cluster with the disks of the former one.
 pub(super) async fn check_disks(node: &NodeParts, image: &MetadataImage) -> Result<(), Fault> {
     let Some(restore) = image.restore_awaiting(node.id) else {
         return Ok(());
@@ -64,8 +68,9 @@ pub(super) async fn check_disks(node: &NodeParts, image: &MetadataImage) -> Resu
     })
 }
 
-/// Ends the start of an empty cluster beside a backup, as after a wiped namespace. It would take writes
-/// that it cannot save, and give the ids of the saved schemas to others.
+/// Refuses to start an empty cluster whose store already has a backup, as happens after all disks
+/// were wiped. The cluster would accept writes that it cannot back up, and give the ids of the
+/// saved schemas to other schemas.
 pub(super) async fn check_new_cluster(
     node: &NodeParts,
     tiered: Option<&TieredStorage>,
@@ -87,8 +92,10 @@ pub(super) async fn check_new_cluster(
     if !has_cuts {
         return Ok(());
     }
-    // Another broker of this cluster may have been quicker, and written the first cut.
-    // Its topic `__remote_log_metadata` was committed before that.
+    // Another broker of this cluster may have been quicker, and written the first cut. Its topic
+    // `__remote_log_metadata` was committed before that. So the backup is that of another cluster
+    // only if there is still no topic once this node has caught up with the controller's committed
+    // offset.
     let mut committed = None;
     let mut is_logged = false;
     loop {
@@ -140,6 +147,7 @@ pub(super) async fn load_restored_replicas(
     })
 }
 
+/// Starts taking backups, unless they are disabled or the store is read-only.
 pub(super) fn start(
     node: &NodeParts,
     tiered: &Arc<TieredStorage>,

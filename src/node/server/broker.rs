@@ -54,6 +54,9 @@ pub(super) struct Broker {
 }
 
 impl Broker {
+    /// Starts the broker, and returns once it serves clients. `controller_registered` signals the
+    /// registration of this process's controller, if it has one. `declared` are the topics and
+    /// other resources that the operator's configuration asks for.
     pub(super) async fn start(
         node: &NodeParts,
         route: &ControllerRoute,
@@ -234,6 +237,8 @@ fn warn_of_settings(node: &NodeParts, route: &ControllerRoute, image: &MetadataI
     unsupported::warn_of_cordoning_below_its_level(&node.options.current().config, image);
 }
 
+/// Opens the logs of all replicas on a blocking thread. `has_store` is whether tiered storage is
+/// configured. Fails if a required directory is offline afterwards.
 async fn load_logs(
     replicas: &Arc<ReplicaManager>,
     quorum: QuorumView,
@@ -259,6 +264,7 @@ async fn load_logs(
     Ok(())
 }
 
+/// Starts accepting connections on the broker's listeners.
 fn serve_clients(
     node: &NodeParts,
     services: Arc<BrokerServices>,

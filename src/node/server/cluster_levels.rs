@@ -1,5 +1,6 @@
-//! Asks the controllers for the levels of their cluster before a starting node writes to its
-//! directories, whose copy of the metadata may be missing or outdated.
+//! Asks the controllers for the finalized feature levels of their cluster, such as
+//! `metadata.version`, before a starting node writes to its directories, whose copy of the metadata
+//! may be missing or outdated.
 //!
 //! The start goes on if no controller responds. The quorum then finds an unsupported level before it
 //! copies a record.
@@ -27,13 +28,14 @@ pub(super) async fn check(
     if plan.membership.is_only_voter() {
         return Ok(());
     }
-    // ApiVersions precedes a login.
+    // The levels are in the ApiVersions response, which needs no SASL login.
     let connector = connector.with_login(None);
     let voters = config.voters.iter().filter(|it| it.id != config.node_id);
     let voters = voters.map(|it| (it.host.as_str(), it.port));
     let addresses = voters.chain(config.bootstrap_controllers());
     let mut answers: FuturesUnordered<_> = addresses.map(|it| ask(&connector, it)).collect();
-    // A controller that lags behind may report a level that has been lowered since.
+    // A controller that lags behind may report a level that has been lowered since. A refusal is
+    // therefore stored with its metadata offset, and an answer with a higher offset replaces it.
     let mut refusal: Option<(i64, Fault)> = None;
     while let Some(answer) = answers.next().await {
         let newest = refusal.as_ref().map_or(-1, |(offset, _)| *offset);

@@ -15,7 +15,8 @@ use barnabas_web_console::{Console, ConsoleLinks, ConsolePort, PortSettings, Rol
 
 const LOGGER: &str = "barnabas::console";
 
-/// `barnabas dev` serves the console of each broker at its own address.
+/// Whether this node needs a console. Even without `console.address`, `barnabas dev` serves the
+/// console of each broker at its own address.
 pub(super) fn is_wanted(config: &BrokerConfig) -> bool {
     config.console.is_some() || (config.dev_brokers.is_some() && config.roles.broker)
 }
@@ -43,7 +44,7 @@ pub(super) fn create(
     })))
 }
 
-/// The port of the console, which is taken and still closed.
+/// The port of the console, which is bound but does not accept connections yet.
 pub(super) struct BoundConsole {
     address: HttpAddress,
     socket: BoundSocket,

@@ -76,6 +76,8 @@ pub(super) async fn start(
     Ok(Arc::new(LocalDispatcher::new(services, listener)))
 }
 
+/// Starts the task that keeps the addresses of the voters in the metadata log current while this
+/// node leads.
 fn record_moved_voters(node: &NodeParts, active: ActiveController) {
     let quorum = node.quorum.clone();
     node.tasks
@@ -129,6 +131,8 @@ fn run_while_leader(
     ActiveController::new(handle)
 }
 
+/// Starts the controller's state machine for one epoch of leadership. `journal` is the metadata log
+/// to which it appends.
 fn spawn_controller<J>(
     image: &Arc<MetadataImage>,
     kraft_version: i16,

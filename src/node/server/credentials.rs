@@ -21,10 +21,12 @@ use barnabas_quorum::{MetadataCopy, PublishedImage};
 use barnabas_security::scram::{DEFAULT_ITERATIONS, Keys, Mechanism, new_salt};
 use barnabas_security::token;
 
+/// Looks up SCRAM users and delegation tokens in the current metadata.
 pub(super) struct MetadataCredentials {
     pub(super) metadata: watch::Receiver<PublishedImage>,
     pub(super) options: Arc<Options>,
     pub(super) cluster_id: String,
+    /// The users that count until the quorum has committed newer metadata.
     pub(super) before_election: Option<Arc<UsersOnDisk>>,
 }
 
@@ -58,7 +60,7 @@ impl UsersOnDisk {
             .chain(&own)
             .filter(|it| matches!(it, Record::UserScramCredential(_)))
         {
-            // A credential contradicts no other record.
+            // Replaying a credential cannot fail, since it depends on no other record.
             let _ = copy.image.replay(record);
         }
         Ok(Self {
@@ -69,6 +71,7 @@ impl UsersOnDisk {
 }
 
 impl MetadataCredentials {
+    /// The current SCRAM users, or those from disk while the published metadata is no newer.
     fn users(&self) -> Scram {
         let published = self.metadata.borrow();
         let on_disk = self.before_election.as_ref().filter(|on_disk| {
@@ -151,6 +154,7 @@ pub(super) fn add_own_user(first_records: &mut Vec<Record>, own: Option<&Login>)
     }
 }
 
+/// The metadata record of a SCRAM user with this password and a new salt.
 fn user_record(mechanism: Mechanism, name: &str, password: &str) -> Record {
     let salt = new_salt();
     let keys = mechanism.keys(&mechanism.salt_password(password, &salt, DEFAULT_ITERATIONS));

@@ -31,10 +31,14 @@ pub(super) struct CutOff {
     pub(super) node: NodeId,
     pub(super) quorum: QuorumView,
     pub(super) replicas: Arc<ReplicaManager>,
+    /// Set from the fencing until the disk responds again.
     pub(super) refuses_clients: Arc<AtomicBool>,
 }
 
 impl CutOff {
+    /// Whether the broker should be fenced: it already refuses clients, or its metadata disk hangs
+    /// and other nodes can take over. A disk is *hanging* after a short timeout and *stuck* after a
+    /// longer one; the metadata disk or a log directory must have reached the latter.
     pub(super) fn is_due(&self) -> bool {
         if self.refuses_clients.load(Ordering::Relaxed) {
             return true;
@@ -58,6 +62,8 @@ impl CutOff {
             && has_other_brokers()
     }
 
+    /// Each time the metadata disk gets stuck, has the broker fenced and closes all `clients` until
+    /// the disk responds again.
     pub(super) async fn run(
         self,
         route: ControllerRoute,
@@ -116,6 +122,7 @@ async fn send_to_controller(
     request: &BrokerHeartbeatRequest,
     timeout: Duration,
 ) -> Result<(), ()> {
+    // Only the address is known here, so the id and the epoch are placeholders.
     let location = ControllerLocation {
         id: NodeId(-1),
         epoch: LeaderEpoch(-1),

@@ -1,4 +1,7 @@
-//! Applies the declared resources while a broker starts.
+//! Applies the declared resources while a broker starts: the topics, users, ACLs and so on that the
+//! operator's configuration asks for. Their *sources* are `declared.resources.file` ("the file"),
+//! `barnabas dev --topic`, and `KAFKA_CREATE_TOPICS` ("the variable"). A change *places* partitions
+//! if it creates a topic or adds partitions.
 //!
 //! 1. The sources are read and checked before the node writes anything.
 //! 2. The broker, still fenced, makes all changes that place no partition. A restart with unchanged
@@ -99,12 +102,14 @@ impl Declarations {
         Ok((!sources.is_empty()).then(|| Self(sources.into_iter().map(Arc::new).collect())))
     }
 
+    /// The source that declares schemas, if any.
     pub(super) fn with_schemas(&self) -> Option<Arc<Resources>> {
         self.0.iter().find(|it| !it.schemas.is_empty()).cloned()
     }
 
-    /// The topics of the file by name, for their automatic creation. Those of the variable get the
-    /// defaults, as in its image, which a single broker can create even if the entry needs three.
+    /// The topics of the file by name, for their automatic creation. The topics of the variable are
+    /// left out and get the defaults, as in the Docker image that defines the variable. A single
+    /// broker can then create them even if their entry asks for three replicas.
     pub(super) fn topics(&self) -> HashMap<String, CreatableTopic> {
         let files = self.0.iter().filter(|it| !it.is_variable);
         let topics = files.flat_map(|it| &it.topics);
@@ -176,7 +181,8 @@ impl PendingTopics {
         Ok(())
     }
 
-    /// Returns the numbers of brokers with which the attempt has begun.
+    /// Tries once to create all pending topics, and keeps those that need more brokers. Returns the
+    /// broker counts from before the attempt, so that the caller can wait for them to change.
     async fn attempt(&mut self) -> Result<BrokerCounts, Fault> {
         if !self.sources.is_empty() {
             let config = self.node.options.startup_config();
@@ -285,10 +291,11 @@ impl Source {
     }
 }
 
-/// Decides about the next attempt. A broker cannot start without a controller anyway, so only the wait
-/// for one has no limit.
+/// Decides whether and when to retry. Retries are limited, except while there is no controller,
+/// without which the broker cannot start anyway.
 struct Retries {
     backoff: Backoff,
+    /// The number of retries that count toward `RETRIES_MAX`.
     after_responses: u32,
 }
 
@@ -309,6 +316,9 @@ impl Retries {
     }
 }
 
+/// Waits a limited time until enough brokers are registered for `replicas` replicas. A broker that
+/// already has partitions does not wait. `is_variable` is whether the topics come from the
+/// variable.
 async fn wait_for_registrations(node: &NodeServices, replicas: usize, is_variable: bool) {
     let config = node.options.startup_config();
     let image = node.metadata.borrow().image.clone();
@@ -318,7 +328,8 @@ async fn wait_for_registrations(node: &NodeServices, replicas: usize, is_variabl
         return;
     }
     let mut limit = duration_from_ms(config.declared_resources_wait_ms.into());
-    // The variable often asks a single broker for three replicas, which delays no start in its image.
+    // The variable often asks a single broker for three replicas, and that does not delay a start
+    // in the Docker image that defines the variable.
     if is_variable && config.dev_brokers.is_none() {
         limit = limit.min(PEER_WAIT);
     }
@@ -333,7 +344,8 @@ async fn wait_for_registrations(node: &NodeServices, replicas: usize, is_variabl
     .await;
 }
 
-/// With a controller of Apache Kafka, the response arrives before the metadata.
+/// Waits until this node's metadata shows the created partitions. With a controller of Apache
+/// Kafka, the response arrives before the metadata.
 async fn wait_for_new_partitions(node: &NodeServices, plan: &Plan, failures: &[Failure]) {
     let failed = failures.iter().filter_map(|it| it.change.placement());
     let failed: HashSet<_> = failed.map(|(topic, _)| &topic.name).collect();
@@ -348,6 +360,7 @@ async fn wait_for_new_partitions(node: &NodeServices, plan: &Plan, failures: &[F
     wait_for(node, METADATA_WAIT, are_known).await;
 }
 
+/// Waits until the metadata meets `condition`, or for `limit` at most.
 async fn wait_for(
     node: &NodeServices,
     limit: Duration,
@@ -375,14 +388,16 @@ fn broker_counts(image: &MetadataImage) -> BrokerCounts {
     }
 }
 
-/// If this node has both roles, the other voters probably have them too.
+/// Whether all brokers that are expected to start are active: the registered ones and, if this node
+/// has both roles, the other voters, which probably have both roles too.
 fn are_peers_active(config: &BrokerConfig, image: &MetadataImage) -> bool {
     let BrokerCounts { registered, active } = broker_counts(image);
     let mut voters = config.voters.iter().filter(|_| config.roles.controller);
     registered == active && voters.all(|voter| image.brokers.is_active(NodeId(voter.id)))
 }
 
-/// The error for one or more messages, of which the log gets all.
+/// The error that ends the start. It names the first message; if there are several, they are
+/// logged.
 fn refuse_start(messages: &[String]) -> Fault {
     let first = messages.first().map_or("", String::as_str);
     if messages.len() == 1 {

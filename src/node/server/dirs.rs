@@ -91,6 +91,8 @@ fn needs_operator(fault: &barnabas_log::fault::Fault) -> bool {
     matches!(fault, Fault::Locked { .. } | Fault::Foreign { .. })
 }
 
+/// The error for a `fault` in the directory `path`. An I/O error in the metadata directory gets its
+/// own message.
 fn startup_fault(path: &Path, metadata_dir: &Path, fault: barnabas_log::fault::Fault) -> Fault {
     if path == metadata_dir && !needs_operator(&fault) {
         metadata_dir_fault(path, fault)

@@ -1,4 +1,7 @@
 //! Runs the monitor of each data directory, and passes its states on to the parts of the node.
+//!
+//! A disk is `Hanging` when one operation has not returned within a short timeout, and `Stuck`
+//! after a longer one, when other nodes should take over its work.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -14,9 +17,11 @@ use barnabas_replica::manager::ReplicaManager;
 
 const LOGGER: &str = "barnabas::server::disks";
 
-/// How long the metadata waits for one operation in a log directory.
+/// A log directory counts as hanging after one operation has taken this long. Metadata updates stop
+/// waiting for it then.
 const HANGING_AFTER: Duration = Duration::from_secs(3);
 
+/// Monitors the disk of the metadata log, and gives up the leadership of the quorum while it hangs.
 pub(super) fn watch_metadata_dir(node: &NodeParts) {
     let quorum = node.quorum.clone();
     // After this time, the other voters elect a new leader.
@@ -29,6 +34,7 @@ pub(super) fn watch_metadata_dir(node: &NodeParts) {
     });
 }
 
+/// Monitors each log directory, and has its replicas reviewed when it gets stuck or recovers.
 pub(super) fn watch_log_dirs(node: &NodeParts, replicas: &Arc<ReplicaManager>) {
     for dir in replicas.dirs().dirs() {
         let replicas = replicas.clone();
@@ -43,6 +49,8 @@ pub(super) fn watch_log_dirs(node: &NodeParts, replicas: &Arc<ReplicaManager>) {
     }
 }
 
+/// Starts the task that monitors one directory. `react` gets the previous and the current state at
+/// each check.
 fn start_monitor(
     node: &NodeParts,
     (path, watch): (PathBuf, Arc<DiskWatch>),
@@ -51,7 +59,8 @@ fn start_monitor(
 ) {
     let config = node.options.startup_config();
     let workers = node.workers.clone();
-    // A short limit for followers is no wish to give up a disk at its first pause.
+    // An operator who lowers `replica.lag.time.max.ms` does not mean to give up a disk at its first
+    // pause, so the timeout has lower bounds.
     let half_session = duration_from_ms(config.broker_session_timeout_ms.into()) / 2;
     let stuck = duration_from_ms(config.replica_lag_time_max_ms)
         .max(half_session)

@@ -53,8 +53,8 @@ const RETRY_DELAY_MIN: Duration = Duration::from_millis(5);
 const RETRY_DELAY_MAX: Duration = Duration::from_secs(60);
 /// The time after which a broker that cannot be watched is logged.
 const NOTICE_DELAY: Duration = Duration::from_secs(5);
-/// The number of attempts to be refused, and their time limit. An ending process closes its sockets
-/// one by one, and may wait for a processor in between.
+/// How often, and for how long, the broker's address is probed for a refused connection. An ending
+/// process closes its sockets one by one, and may wait for a processor in between.
 const REFUSAL_ATTEMPTS: usize = 4;
 const REFUSAL_TIMEOUT: Duration = Duration::from_secs(2);
 /// The byte that a probe sends. It is the first byte of a TLS handshake, so any listener waits for
@@ -78,7 +78,9 @@ pub(super) fn start(node: &NodeParts, active: ActiveController) {
     node.tasks.spawn_until_stopped("exit-watches", watching);
 }
 
+/// What the tasks that watch brokers share.
 struct Watcher {
+    /// The id of this process, by which it recognizes its own broker.
     incarnation_id: Uuid,
     client_id: String,
     options: Arc<Options>,
@@ -145,6 +147,7 @@ impl Watcher {
             loop {
                 active.wait_until_available().await;
                 let responding = self.responding_brokers().await;
+                // The broker responds after all, so it is watched again.
                 if responding.contains(&broker.epoch) {
                     break;
                 }
@@ -161,6 +164,7 @@ impl Watcher {
         }
     }
 
+    /// Returns once all three parts of the proof hold for this broker. Reconnects until then.
     async fn wait_for_exit(&self, broker: &BrokerRegistration) {
         let mut failing_since = clock::now();
         let mut is_logged = false;

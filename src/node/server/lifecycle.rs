@@ -1,9 +1,9 @@
 //! The heartbeats of a registered broker, with which it asks to be unfenced and to shut down
 //! (BrokerLifecycleManager).
 //!
-//! Besides at its interval, a heartbeat is sent whenever something waits for it: a new controller, a
-//! failed or cordoned directory, or another broker that is shutting down or was fenced, or an election
-//! that compares logs.
+//! A heartbeat is sent at each interval, and also at once when it would speed something up: there
+//! is a new controller, a directory has failed or was cordoned, another broker is shutting down or
+//! was fenced, or the controller has asked for the state of a log in order to elect a leader.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -52,6 +52,7 @@ pub(super) struct Lifecycle {
     node_id: NodeId,
     wanted: watch::Sender<WantedState>,
     failed_directories: watch::Sender<Vec<DirectoryId>>,
+    /// The latest heartbeat response.
     responses: watch::Receiver<BrokerHeartbeatResponse>,
     metadata: watch::Receiver<PublishedImage>,
 }
@@ -155,13 +156,15 @@ struct Heartbeats {
     wanted: watch::Receiver<WantedState>,
     failed_directories: watch::Receiver<Vec<DirectoryId>>,
     metadata: watch::Receiver<PublishedImage>,
+    /// The location of the active controller.
     controllers: watch::Receiver<Option<ControllerLocation>>,
     responses: watch::Sender<BrokerHeartbeatResponse>,
     unreported: UnreportedFailure,
 }
 
 impl Heartbeats {
-    /// Runs until the broker may stop. An error is the reason why it must.
+    /// Sends heartbeats until the controller permits the shutdown. An error is the reason why the
+    /// broker must stop at once.
     async fn run(mut self) -> Result<(), &'static str> {
         let mut reported_directories = 0;
         let mut last_failure = None;
@@ -208,6 +211,7 @@ impl Heartbeats {
         }
     }
 
+    /// Builds the next heartbeat, and marks the changes that it covers as seen.
     fn next_request(&mut self) -> BrokerHeartbeatRequest {
         self.controllers.mark_unchanged();
         let wanted = *self.wanted.borrow_and_update();
@@ -234,6 +238,8 @@ impl Heartbeats {
         }
     }
 
+    /// Fails if another process has taken this broker's id, or a failed directory has stayed
+    /// unreported for too long.
     fn check_may_continue(&self) -> Result<(), &'static str> {
         let metadata = self.metadata.borrow();
         if metadata
@@ -253,7 +259,8 @@ impl Heartbeats {
         Ok(())
     }
 
-    /// `unfenced` has the epochs of the brokers that were unfenced at the last heartbeat.
+    /// Waits for `interval`, or until a change calls for an earlier heartbeat. `sent` is the last
+    /// heartbeat, and `unfenced` has the epochs of the brokers that were unfenced then.
     async fn wait_until_due(
         &mut self,
         interval: Duration,
@@ -262,7 +269,9 @@ impl Heartbeats {
     ) {
         let replicas = &self.replicas;
         let wanted = self.responses.borrow().wanted_logs.clone();
-        // After a failure, the wanted logs are those that were just sent.
+        // `wanted` are the leaderless partitions whose logs the controller has asked about. After a
+        // failed heartbeat these are the ones that were just sent, and they must not cause a busy
+        // loop.
         let is_new = |log: &LeaderlessPartition| sent.logs.iter().all(|it| it.partition != *log);
         let has_new_log = || {
             wanted
@@ -303,7 +312,8 @@ fn is_heartbeat_urgent(
             .alive_brokers()
             .any(|broker| broker.in_controlled_shutdown)
     };
-    // The partitions of a fenced broker may wait for a sign of life from this one.
+    // The partitions of a fenced broker may get this one as their leader only after its next
+    // heartbeat.
     let is_any_gone = || !unfenced.is_subset(&unfenced_epochs(published));
     let has_other_cordons = || cordoned_dirs(replicas, published) != sent.cordoned_log_dirs;
     published.end_offset - 1 > sent.current_metadata_offset
@@ -325,7 +335,7 @@ fn is_fenced(metadata: &PublishedImage, broker: NodeId) -> bool {
         .is_none_or(|it| it.fenced)
 }
 
-/// The time since when a failed log directory is not reported (OfflineDirEvent in Kafka).
+/// Tracks how long a failed log directory has gone unreported (OfflineDirEvent in Kafka).
 struct UnreportedFailure {
     since: Option<Instant>,
     timeout: Duration,

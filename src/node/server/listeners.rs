@@ -15,8 +15,8 @@ use barnabas_os::disk::Disk;
 use barnabas_os::net::{self, BoundSocket, SocketOptions};
 use barnabas_security::session::ListenerKind;
 
-/// The listeners of one role. Their ports are taken, so that a conflict ends the start early, but
-/// closed, so that an open port means a node that is ready.
+/// The listeners of one role. Their sockets are bound, so that a port conflict ends the start
+/// early. They do not listen yet, so that an open port means that the node is ready.
 pub(super) struct BoundListeners {
     kind: ListenerKind,
     bound: Vec<BoundListener>,
@@ -168,6 +168,8 @@ fn displayed_address(address: SocketAddr) -> SocketAddr {
     SocketAddr::new(address.ip().to_canonical(), address.port())
 }
 
+/// The endpoint to register for an advertised listener. Port 0 becomes the bound port, and a
+/// wildcard host becomes this machine's name.
 fn registered_endpoint(
     config: &BrokerConfig,
     endpoint: &Address,

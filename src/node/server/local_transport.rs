@@ -1,5 +1,5 @@
-//! The transport of an admin client within the process of a broker. It has no nodes, and serves the
-//! calls that the active controller executes.
+//! The transport of an admin client within the process of a broker. It ignores the target node of a
+//! call, so it serves only calls that the active controller executes.
 
 use barnabas_admin::{Sent, Transport, refused};
 use barnabas_api_common::LocalClient;

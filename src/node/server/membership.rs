@@ -129,7 +129,7 @@ pub(super) fn expected_voters(config: &BrokerConfig) -> Option<VoterIds> {
     is_unreachable.then(|| [NodeId(config.node_id)].into())
 }
 
-/// What the small files of a metadata directory show about its past.
+/// How a metadata directory was used before, according to the files beside its log.
 #[derive(Clone, Copy, Default)]
 pub(super) struct DirectoryMarks {
     /// Whether `format` has prepared the directory.
@@ -138,7 +138,8 @@ pub(super) struct DirectoryMarks {
     pub(super) was_controller: bool,
 }
 
-/// Decides the membership of a node.
+/// Decides whether a node is alone, the only controller, or a member of a cluster. `stored` are the
+/// voters in its metadata directory. Fails if the options contradict them.
 pub(super) fn decide(
     config: &BrokerConfig,
     stored: &StoredVoters,
@@ -217,7 +218,8 @@ pub(super) fn presume(config: &BrokerConfig) -> Membership {
     }
 }
 
-/// Whether a controller is no voter, and has what it needs to follow a quorum and to be added to it.
+/// Whether a controller starts as an observer: it is not a voter, and has what it needs to follow a
+/// quorum and to be added to it.
 fn is_observer(config: &BrokerConfig, stored: &StoredVoters, marks: DirectoryMarks) -> bool {
     let node = NodeId(config.node_id);
     let mut servers = config.bootstrap_controllers();
@@ -239,6 +241,7 @@ fn is_observer(config: &BrokerConfig, stored: &StoredVoters, marks: DirectoryMar
         }
 }
 
+/// Warns if the options name other controllers than the voters `recorded` in the metadata log.
 fn warn_of_outdated_list(config: &BrokerConfig, recorded: &VoterIds) {
     let configured = configured_voters(config);
     let mut servers = config.bootstrap_controllers();
@@ -255,8 +258,10 @@ fn warn_of_outdated_list(config: &BrokerConfig, recorded: &VoterIds) {
     }
 }
 
-/// A broker only finds the controllers through its list, and it must follow a quorum that has grown
-/// or was rebuilt. So one voter in common is enough, and none where all voters can have changed.
+/// Checks the options of a node that is only a broker against the stored voters. A broker uses
+/// `controller.quorum.voters` only to find the controllers, and must follow a quorum that has grown
+/// or was rebuilt. So one voter in common is enough. With kraft.version 1, where all voters can
+/// have changed, none is needed.
 fn check_broker(config: &BrokerConfig, stored: &StoredVoters) -> Result<(), Fault> {
     let is_static = matches!(stored, StoredVoters::Configured { .. });
     let (StoredVoters::Recorded(stored) | StoredVoters::Configured { voters: stored, .. }) = stored
@@ -354,6 +359,7 @@ fn check_is_voter(config: &BrokerConfig, stored: &VoterIds) -> Result<(), Fault>
     })
 }
 
+/// Fails unless the options give exactly the `stored` voters.
 fn check_same_voters(config: &BrokerConfig, stored: &VoterIds) -> Result<(), Fault> {
     let stored = stored.clone();
     let configured = effective_voters(config);
@@ -375,6 +381,7 @@ fn effective_voters(config: &BrokerConfig) -> VoterIds {
     voters
 }
 
+/// An unknown option that was probably meant to be one of `QUORUM_OPTIONS`.
 fn misspelling(config: &BrokerConfig) -> Option<Misspelling> {
     config.find_misspelling(QUORUM_OPTIONS)
 }

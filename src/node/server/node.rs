@@ -80,12 +80,15 @@ impl Node {
         Box::pin(Self::start_with(config, Some(dev)))
     }
 
+    /// Checks the options, opens the directories and joins the quorum. Then starts the controller,
+    /// the broker, and the ports of the schema registry and the console.
     async fn start_with(config: BrokerConfig, dev: Option<DevParts>) -> Result<Self, Fault> {
         event_log::start::log_version(&config);
         let view = Arc::new(NodeView::new(&config));
         let http = start_http_server(&config, &view).await?;
         let (checked, inputs) = check(config, dev.as_ref()).await?;
-        // Opening is the first write, so it follows all that a wrong option or a level fails.
+        // Opening the directories is the first write. It comes after all checks of options and
+        // feature levels, so that a refused start changes no file.
         let opened = dirs::open_directories(&checked.plan)?;
         let Joined {
             parts,
@@ -274,7 +277,7 @@ async fn check(
     let sasl = NodeSasl::load(&config, plan.membership.is_only_voter())?;
     let mut first_records = first_records(&config, &plan, dev.is_some())?;
     if let Some(dev) = dev {
-        // Empty directories deserve no warning here.
+        // `barnabas dev` normally starts on empty directories, so they get no warning.
         plan.empty_dirs.clear();
         first_records.push(Record::from(ProducerIdsRecord {
             broker_id: NodeId(-1),
@@ -408,8 +411,9 @@ fn announce_start(parts: &NodeParts, broker: Option<&Broker>) -> Tasks {
     tasks
 }
 
-/// The first records of a new cluster: those of `format`, or the defaults with the users of variables.
-/// A cluster of `barnabas dev` has all features, since it never returns to Kafka 4.1.
+/// The first records of a new cluster: those of `format`, or the default features with the SCRAM
+/// users from Bitnami's environment variables. A cluster of `barnabas dev` has all features, since
+/// it never returns to Kafka 4.1.
 fn first_records(
     config: &BrokerConfig,
     plan: &StartPlan,

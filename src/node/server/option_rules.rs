@@ -22,6 +22,8 @@ pub(super) struct OptionRules {
 }
 
 impl ConfigRules for OptionRules {
+    /// Checks the options `all` that a resource would have after a change. `existing` are those
+    /// that it has now.
     fn validate(
         &self,
         resource: &Resource,
@@ -55,7 +57,8 @@ impl ConfigRules for OptionRules {
                 alter::refuse_unread_options(all, existing, release).map_err(config_refusal)?;
                 let mut plain = alter::without_placeholders(all);
                 if target == BrokerTarget::Node {
-                    // The listeners of a broker need not fit the file of this node.
+                    // The options are checked against this controller's own file, which another
+                    // broker's listeners need not fit. So the options of listeners are left out.
                     plain.retain(|name, _| {
                         !LISTS.contains(&name.as_str())
                             && !name.ends_with("sasl.enabled.mechanisms")

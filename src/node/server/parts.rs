@@ -36,11 +36,13 @@ pub struct DevParts {
     pub topics: Vec<Arc<Topic>>,
 }
 
+/// The identity, settings and running services that both roles of a node use.
 pub(super) struct NodeParts {
     pub(super) id: NodeId,
     pub(super) cluster_id: String,
     pub(super) membership: Membership,
-    /// A random id of this process, which ends with `lock_id`.
+    /// A random id of this process. Its last bits are `lock_id`, so a later process that holds the
+    /// same lock can prove that this one has ended.
     pub(super) incarnation_id: Uuid,
     /// The id of this process's lock of the metadata directory, if the system provides one.
     pub(super) lock_id: Option<LockId>,
@@ -65,7 +67,9 @@ pub(super) struct NodeParts {
 }
 
 impl NodeParts {
-    /// The logins of the HTTP port of a service, which are those of the listener that `select` returns.
+    /// Creates the authentication of an HTTP port. The port has no security settings of its own: it
+    /// uses the certificates and the users of the Kafka listener that `select` returns. `service`
+    /// names the port in messages.
     pub(super) fn logins(
         &self,
         service: &'static str,

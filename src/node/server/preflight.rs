@@ -183,7 +183,8 @@ pub enum Fault {
 /// What a node starts with, once its options and directories agree.
 pub(super) struct StartPlan {
     pub(super) membership: Membership,
-    /// Whether the options list the voters, without which empty nodes found no cluster.
+    /// Whether the options list the voters, without which nodes with empty directories cannot form
+    /// a new cluster.
     pub(super) has_static_voters: bool,
     pub(super) identity: NodeIdentity,
     pub(super) log_dirs: Vec<PathBuf>,
@@ -301,13 +302,15 @@ impl FoundDirectories {
         Ok(found)
     }
 
+    /// Whether `dir` is one of the data directories that could be read, formatted or not.
     fn is_readable(&self, dir: &Path) -> bool {
         let formatted = self.formatted.iter().map(|(path, _)| path);
         formatted.chain(&self.unformatted).any(|path| path == dir)
     }
 
-    /// The directory of a node that an unformatted entry of `log.dirs` was probably meant to name: one
-    /// below it, or a part of it between wrong separators.
+    /// Looks for the formatted directory that an unformatted entry of `log.dirs` was probably meant
+    /// to name. That is a directory up to two levels below it, or one of several paths that are
+    /// joined by something other than commas.
     fn data_near(&self, value: &str) -> Option<PathBuf> {
         let dir = Some(absolute(value)).filter(|it| self.unformatted.contains(it))?;
         let parts = value.split([';', ':', ' ', '\t']);
@@ -319,7 +322,8 @@ impl FoundDirectories {
         near.find(|it| !self.is_readable(it) && Disk.exists(&it.join(META_PROPERTIES)))
     }
 
-    /// A node that is alone has no other copy of its metadata.
+    /// Fails if the directories have logs of topics although the metadata log is empty. A node that
+    /// is alone has no other copy of its metadata.
     fn check_no_topics(&self, metadata_dir: &Path) -> Result<(), Fault> {
         let mut logs = self
             .formatted
@@ -344,7 +348,9 @@ impl FoundDirectories {
         formatted.find_map(|(path, found)| Some((path, found.cluster_id.as_ref()?)))
     }
 
-    /// Kafka's advice for another id is to remove the data, which would be wrong after an upgrade.
+    /// Fails if one of Bitnami's variables gives another node id than the stored one. This has its
+    /// own message, because earlier releases ignored these variables, and Kafka's advice to remove
+    /// the data would be wrong after an upgrade.
     fn check_id_of_bitnami_variable(&self, config: &BrokerConfig) -> Result<(), Fault> {
         let variables = &config.bitnami_variables;
         let variable = variables.get("node.id");
@@ -364,6 +370,7 @@ impl FoundDirectories {
         Ok(())
     }
 
+    /// Fails unless all formatted directories belong to this node and to one cluster.
     fn check_identities(&self, node_id: i32) -> Result<(), Fault> {
         let cluster_id = self.cluster_id().map(|(_, id)| id.clone());
         let identity = NodeIdentity {
@@ -401,8 +408,9 @@ pub(super) fn check_names(config: &BrokerConfig, membership: Membership) -> Resu
 
 /// Refuses the misspellings that would admit clients or lose records. All others are only logged.
 ///
-/// What a node has stored since its first start must not count against its options. Otherwise a
-/// mistake would go unnoticed at the installation, and end an unattended restart months later.
+/// Options that passed at a node's first start must pass at every later one, whatever the node has
+/// stored since. Otherwise a mistake would go unnoticed at the installation, and end an unattended
+/// restart months later.
 fn check_spelling(
     config: &BrokerConfig,
     membership: Membership,
@@ -432,8 +440,10 @@ fn check_spelling(
     refuse(RETENTION_OPTIONS, "without it records would be deleted")
 }
 
-/// An option for a listener of other nodes is harmless while no listener here is open without it.
-/// One that names a listener without TLS is no sign that another listener was meant.
+/// Checks each `listener.name.NAME.ssl.client.auth` that names no TLS listener of this node. The
+/// start is refused if the name may be a typo for a TLS listener that now asks for no certificate.
+/// If there is no such listener, or the name is exactly that of a listener without TLS, the option
+/// only gets a warning.
 fn check_client_auth(config: &BrokerConfig) -> Result<(), Fault> {
     for option in config.stray_client_auth_options() {
         let named = option.strip_prefix("listener.name.");
@@ -450,6 +460,9 @@ fn check_client_auth(config: &BrokerConfig) -> Result<(), Fault> {
     Ok(())
 }
 
+/// Fails if an empty directory must not be formatted: its path looks like a mistake,
+/// `auto.format.enable` is false, or a member of a cluster would use the default of `log.dirs` or
+/// `node.id`.
 fn check_formatting(
     config: &BrokerConfig,
     membership: Membership,
@@ -509,7 +522,8 @@ fn choose_cluster_id(
     let given = config.given_cluster_id().map(str::to_owned);
     match (found.cluster_id(), given) {
         (Some((dir, stored)), Some(configured)) if *stored != configured => {
-            // The image sets the variable to a default, which contradicts nothing.
+            // The container image gives `CLUSTER_ID` a default, so only the option `cluster.id`
+            // counts as a contradiction.
             if option.is_some() && membership != Membership::Alone {
                 return Err(Fault::OtherCluster {
                     dir: dir.clone(),
@@ -553,7 +567,7 @@ fn warn_of_defaults(config: &BrokerConfig) {
     }
 }
 
-/// Whether a directory contains one whose name ends in the number of a partition.
+/// Whether a directory has the log of a topic, or the metadata log.
 fn has_logs(dir: &Path) -> bool {
     has_partitions(dir) || Disk.exists(&dir.join(METADATA_LOG_DIR))
 }
@@ -563,6 +577,7 @@ pub(super) fn has_partitions(dir: &Path) -> bool {
     !partition_dirs(dir).is_empty()
 }
 
+/// The entries of `dir` whose names have the form `topic-N`, without the metadata log.
 fn partition_dirs(dir: &Path) -> Vec<PathBuf> {
     let is_log = |name: &str| {
         name.rsplit_once('-')

@@ -45,6 +45,7 @@ pub(super) struct Publisher {
     /// The listeners of a broker, once it serves clients.
     pub(super) listeners: Arc<Mutex<Option<RunningListeners>>>,
     tasks: Tasks,
+    /// The image that request handlers see. It is replaced after all other parts have applied it.
     handler_metadata: watch::Sender<PublishedImage>,
 }
 
@@ -100,7 +101,8 @@ impl Publisher {
                 };
                 let applied = self.handler_metadata.borrow().end_offset;
                 if self.broker.is_some() && spans_rebuild(applied, published.end_offset) {
-                    // As an update, the rebuild would delete the logs that its metadata lacks.
+                    // The metadata of a rebuilt quorum may lack topics. Applied as an ordinary
+                    // update, it would delete their logs.
                     error!("the quorum was rebuilt while this broker was running; start it again");
                     return group.stop();
                 }
@@ -109,6 +111,7 @@ impl Publisher {
         });
     }
 
+    /// Waits for partitions to which the current metadata has to be applied again.
     async fn repeated_changes(&self) -> Changes {
         match &self.broker {
             Some(broker) => broker.replicas.wait_for_repeated_changes().await,
@@ -208,6 +211,8 @@ impl Publisher {
         }
     }
 
+    /// Computes the effective options from the file and the dynamic options in `image`, and
+    /// installs them. Invalid dynamic options are logged and ignored.
     async fn replace_options(&self, image: &MetadataImage) {
         let own = |resource: &Resource| {
             RawOptions(

@@ -35,8 +35,9 @@ const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(5);
 /// The delay before a refused registration is sent again.
 const RETRY_DELAY: Duration = Duration::from_millis(500);
 
-/// Creates a request with the listeners and the supported features of this node. Both requests have
-/// the same fields in different types.
+/// Creates a request with the listeners and the supported features of this node. `$request` is the
+/// registration request of a broker or of a controller, and `$module` has its `Listener` and
+/// `Feature` types. It is a macro because both have the same fields in different types.
 macro_rules! registration {
     ($request:ident, $module:ident, $endpoints:expr) => {{
         let listeners = $endpoints.iter().map(|endpoint| {
@@ -150,6 +151,8 @@ pub(super) async fn register_broker(
     .with_log_dirs(dirs.dirs().iter().map(|dir| dir.id().0.into()).collect())
     .with_previous_broker_epoch(clean_epoch(dirs, config.data_dirs().len()).unwrap_or(-1));
     request.features.extend(announced_features(config));
+    // Holding the same directory lock proves to the controller that the former process has ended,
+    // so its session need not expire first.
     if let Some(lock) = node.lock_id {
         let field = lock.0.to_be_bytes().to_vec().into();
         request.unknown_tagged_fields.insert(tags::HELD_LOCK, field);
@@ -194,6 +197,8 @@ pub(super) async fn register_broker(
     })
 }
 
+/// Facts that the registration has no field for, encoded as names of supported features: that this
+/// broker serves the schema registry, and which listener is its inter-broker one.
 fn announced_features(config: &BrokerConfig) -> Vec<broker_registration_request::Feature> {
     let mut names = Vec::new();
     if config.registry.is_some() {
@@ -219,6 +224,8 @@ enum Failure {
     Final(String),
 }
 
+/// Sends the registration, and waits until this node's metadata contains it. Returns the broker
+/// epoch.
 async fn try_registration(
     node: &NodeParts,
     channel: &ControllerChannel,
@@ -227,6 +234,9 @@ async fn try_registration(
     let registered = |image: &MetadataImage| image.brokers.registration(node.id).map(|it| it.epoch);
     let mut images = node.quorum.image();
     let response = loop {
+        // The request names the epoch that this node's metadata has for its id, or -1. If the
+        // controller has a newer one, it returns STALE_BROKER_EPOCH, and the request is repeated
+        // once the metadata has caught up.
         let known = registered(&images.borrow().image);
         let field = known.unwrap_or(-1).to_be_bytes().to_vec().into();
         let request = request
@@ -301,8 +311,8 @@ fn explain(node: &NodeParts, code: ErrorCode) -> Failure {
     }
 }
 
-/// The broker epoch at the last clean shutdown. It guarantees that no record is missing only if
-/// every directory has it.
+/// The broker epoch at the last clean shutdown. It guarantees that no record is missing only if all
+/// `configured` directories are online and have the same epoch.
 fn clean_epoch(dirs: &LogDirs, configured: usize) -> Option<i64> {
     let dirs = dirs.dirs();
     let mut epochs = dirs.iter().map(|dir| dir.clean_broker_epoch());

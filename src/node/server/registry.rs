@@ -63,16 +63,18 @@ pub(super) fn create(
     })
 }
 
-/// The ports of the registry, which are taken and still closed.
+/// The ports of the registry, which are bound but do not accept connections yet.
 pub(super) struct BoundPorts(Vec<BoundPort>);
 
 struct BoundPort {
+    /// The option that gave the address, for error messages.
     option: &'static str,
     address: HttpAddress,
     listener: SelectListener,
     socket: BoundSocket,
 }
 
+/// Returns the Kafka listener whose certificates and users a port uses.
 type SelectListener = fn(&BrokerConfig) -> Result<LoginListener, ConfigError>;
 
 impl BoundPorts {
@@ -95,6 +97,8 @@ impl BoundPorts {
         Ok(Some(Self(ports)))
     }
 
+    /// Starts the registry, waits up to `DECLARED_WAIT` for the `declared` schemas, and opens the
+    /// ports.
     pub(super) async fn open(
         self,
         node: &NodeParts,
@@ -178,7 +182,8 @@ impl BoundPort {
     }
 }
 
-/// A refused schema is only logged: a client may have registered a version that it does not fit.
+/// Registers the declared schemas, and retries while the registry is unavailable. A refused schema
+/// is only logged, since a client may have registered an incompatible version.
 async fn register_declared(api: &LocalRegistry, resources: &Resources) {
     loop {
         let outcome = schemas::apply(api, resources, false).await;
@@ -194,6 +199,7 @@ async fn register_declared(api: &LocalRegistry, resources: &Resources) {
     }
 }
 
+/// Calls the registry of this process directly, as the principal of declared resources.
 struct LocalRegistry(Arc<Registry>);
 
 impl RegistryApi for LocalRegistry {

@@ -70,6 +70,8 @@ impl Rehearsal {
         rehearsal
     }
 
+    /// Checks the options against the directories, and reads the metadata. Returns `None` if the
+    /// check fails.
     fn read_directories(&mut self, config: &BrokerConfig) -> Option<Membership> {
         let dir = Disk.absolute(config.metadata_dir().unwrap_or_default().as_ref());
         let is_formatted = Disk.exists(&dir.join(META_PROPERTIES));
@@ -93,7 +95,8 @@ impl Rehearsal {
 
     fn read_metadata(&mut self, plan: &StartPlan) {
         let read = || MetadataCopy::read(Disk, &plan.metadata_dir);
-        // A running node may have been writing a batch, or deleting a segment.
+        // A running node may have been writing a batch, or deleting a segment, so a failed or
+        // damaged read is repeated once.
         let intact = read().ok().filter(|copy| copy.damage.is_empty());
         let copy = intact.map_or_else(read, Ok);
         let Some(mut copy) = self.note(Step::Directories, copy) else {
@@ -107,7 +110,7 @@ impl Rehearsal {
             .any(|dir| preflight::has_partitions(dir));
         if !has_run && copy.image.features.enabled_levels().next().is_none() {
             for record in plan.bootstrap_records.iter().flatten() {
-                // Levels and users contradict nothing in an empty image.
+                // Replaying feature levels and users cannot fail in an empty image.
                 let _ = copy.image.replay(record);
             }
         }
@@ -115,6 +118,7 @@ impl Rehearsal {
         self.damage = copy.damage;
     }
 
+    /// Returns the value of `result`, or records its error as a refusal of `step`.
     fn note<T>(&mut self, step: Step, result: Result<T, impl ToString>) -> Option<T> {
         let refuse = |fault| self.refusals.push((step, ToString::to_string(&fault)));
         result.map_err(refuse).ok()

@@ -28,10 +28,11 @@ const LOGGER: &str = "barnabas::server::listeners";
 /// The number of responses that may wait on a connection before its next request is read.
 const MAX_PENDING_RESPONSES: usize = 64;
 
-/// The longest time for which the files and the host name of a new listener delay the metadata.
+/// The time limit for opening a new listener, which reads files and resolves a host name. Metadata
+/// updates wait meanwhile.
 const OPENING_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// The listeners of one role. Dropping this leaves those of the start open.
+/// The listeners of one role. Dropping this leaves open the listeners that the node started with.
 pub(super) struct RunningListeners {
     running: BTreeMap<String, RunningListener>,
     group: ListenerGroup,
@@ -43,6 +44,8 @@ pub(super) struct RunningListeners {
 }
 
 struct RunningListener {
+    /// The options from which the listener was opened. If they change, it is closed and opened
+    /// again.
     definition: ListenerDefinition,
     serving: ServingListener,
     /// Keeps the keys of tokens current, if the listener was added at run time.
@@ -151,6 +154,7 @@ impl RunningListeners {
         }
     }
 
+    /// Loads the TLS and SASL settings of a listener that was added at run time, and serves it.
     async fn open(
         &mut self,
         current: Arc<EffectiveOptions>,

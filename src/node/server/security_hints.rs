@@ -27,8 +27,10 @@ pub(super) fn warn_of_ineffective_options(config: &BrokerConfig) {
     }
 }
 
-/// The controller decides about forwarded requests, whatever the options of this broker say.
+/// Warns if the active controller has no authorizer, which an ACL query reveals. The controller
+/// authorizes forwarded requests, whatever the options of this broker say.
 pub(super) async fn warn_of_controller_without_authorizer(controller: ControllerChannel) {
+    // The protocol's code for "any" in each field of an ACL filter.
     const ANY: i8 = 1;
     let request = DescribeAclsRequest::default()
         .with_resource_type_filter(ANY)
@@ -129,7 +131,8 @@ fn authorizer_hints(config: &BrokerConfig) -> Vec<String> {
     odd.map(hint).collect()
 }
 
-/// Stored options can be deleted only while the node runs, so they must not prevent its start.
+/// Warns of dynamic options that leave a TLS listener without client certificates. They can be
+/// deleted only while the node runs, so they must not prevent its start.
 pub(super) fn warn_of_stored_client_auth(file: &BrokerConfig, current: &BrokerConfig) {
     for listener in current.tls_listeners_without_client_auth() {
         if ClientAuth::of_listener(file, listener).is_ok_and(|it| it != ClientAuth::None) {

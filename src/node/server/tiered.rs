@@ -25,6 +25,7 @@ const LOGGER: &str = "barnabas::server::tiered";
 
 /// The number of names that one message lists.
 const MAX_NAMES: usize = 10;
+/// The longest wait in `wait_for_own_list`.
 const LIST_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Returns `None` for a broker without a store. Fails if the store belongs to another cluster.
@@ -94,7 +95,9 @@ pub(super) async fn create(
     Ok(Some(tiered))
 }
 
-/// The only broker reads its list within milliseconds, so its first clients need not meet a held leader.
+/// Waits until the leaders of tiered partitions have compared their logs with the list of remote
+/// segments in `__remote_log_metadata`. Until then they are *held*, and serve no requests. Only the
+/// sole broker of a cluster waits: it needs milliseconds, and its first clients are spared a retry.
 pub(super) async fn wait_for_own_list(image: &MetadataImage, replicas: &ReplicaManager) {
     if image.brokers.sorted().len() <= 1 {
         replicas

@@ -16,7 +16,8 @@ pub(super) fn warn_of_unsupported_features(config: &BrokerConfig) {
     }
 }
 
-/// Below its level the controller does not learn of cordoned directories.
+/// Warns of `cordoned.log.dirs` if `metadata.version` is too low for it. The controller then gets
+/// no report of cordoned directories.
 pub(super) fn warn_of_cordoning_below_its_level(config: &BrokerConfig, image: &MetadataImage) {
     let needed = MetadataVersion::CORDONED_DIRECTORIES;
     if !config.cordoned_log_dirs.is_empty() && image.features.metadata_version() < needed {

@@ -44,6 +44,7 @@ fn warn_of_no_controller(quorum: &QuorumView, seconds: u64) {
     warn!(seconds, "this node has no active controller: {cause}");
 }
 
+/// Logs each new active controller, and keeps `has_controller` current.
 async fn log_changes(node_id: NodeId, quorum: QuorumView, has_controller: watch::Sender<bool>) {
     let mut leadership = quorum.leadership();
     let mut live_leader = quorum.live_leader();

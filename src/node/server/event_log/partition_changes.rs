@@ -8,7 +8,8 @@ use barnabas_metadata::image::topics::{LeaderRecovery, Partition};
 
 const LOGGER: &str = "barnabas::server::event_log::partition_changes";
 
-/// Logs a changed leader or else a changed ISR, and the steps of a reassignment. `image` has `after`.
+/// Logs a changed leader or else a changed ISR, and the steps of a reassignment. `image` is the
+/// metadata that contains `after`.
 pub(super) fn log_change(
     partition: &TopicPartition,
     before: &Partition,
@@ -50,7 +51,8 @@ pub(super) fn log_change(
     }
 }
 
-/// The metadata records contain no reason, but the state of the old leader shows it.
+/// Explains a change of the leader. The metadata records contain no reason, but the state of the
+/// old leader shows it.
 fn reason_for_leader(before: &Partition, after: &Partition, image: &MetadataImage) -> &'static str {
     let old = before.leader;
     if after.has_leader() && after.recovery == LeaderRecovery::Recovering {

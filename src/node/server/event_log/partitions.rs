@@ -26,10 +26,11 @@ use barnabas_replica::manager::ReplicaManager;
 
 const LOGGER: &str = "barnabas::server::event_log::partitions";
 
-/// A comparison visits all partitions of a changed topic, so the changes of this time share one.
+/// The pause between two comparisons. A comparison visits all partitions of a changed topic, so the
+/// changes within this time are handled together.
 const PAUSE: Duration = Duration::from_millis(50);
 const CATCH_UP_CHECK: Duration = Duration::from_millis(250);
-/// A failover or a small reassignment ends within this time.
+/// A state is first logged after this time, within which a failover or a small reassignment ends.
 const DELAY: Duration = Duration::from_secs(5);
 
 /// A state of a partition that is repeated while it lasts.
@@ -45,6 +46,7 @@ type Affected = BTreeMap<(Arc<str>, TopicId), (Arc<Topic>, Vec<i32>)>;
 
 struct PartitionLog {
     node_id: NodeId,
+    /// Whether to log partitions of which this node has no replica too.
     logs_all: bool,
     /// The value of `min.insync.replicas` in the options of this node.
     default_min_isr: i32,
@@ -104,6 +106,7 @@ impl PartitionLog {
         }
     }
 
+    /// Logs the partitions that differ between two images, and updates `affected`.
     fn compare(&self, before: &MetadataImage, after: &MetadataImage) {
         let options = after.configs.changed_since(&before.configs);
         let replaced = after.topics.replaced_since(&before.topics);
@@ -111,6 +114,7 @@ impl PartitionLog {
             return;
         }
         let present = |id: &TopicId| after.topics.topic_by_id(*id);
+        // A broker option may change the default `min.insync.replicas` of every topic.
         let mut changed: Vec<_> = if options.iter().any(|it| it.kind == ResourceType::Broker) {
             after.topics.iter().collect()
         } else {
