@@ -41,6 +41,7 @@ impl<S> DeadlineStream<S> {
         }
     }
 
+    /// Switches to `phase`. A change of the phase starts a new deadline.
     fn enter(&mut self, phase: Phase) {
         if std::mem::replace(&mut self.phase, phase) != phase {
             let limit = if phase == Phase::Idle {

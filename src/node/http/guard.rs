@@ -19,7 +19,7 @@ const PRIVATE_SUFFIXES: [&str; 2] = [".localhost", ".internal"];
 pub const SESSION_HEADER: &str = "barnabas-session";
 const HOST_BYTES_MAX: usize = 253;
 
-/// The rule for all paths of one port.
+/// Checks the `Host`, `Origin` and `Sec-Fetch-Site` headers of the requests to one port.
 #[derive(Clone)]
 pub struct Guard {
     /// The host names that a request may have, besides `localhost` and IP addresses.
@@ -47,6 +47,8 @@ pub enum Forbidden {
 }
 
 impl Guard {
+    /// Fails if the request names a host that is not allowed, or comes from a web page that `pages`
+    /// excludes.
     pub fn check(&self, head: &Parts, pages: Pages) -> Result<(), Forbidden> {
         let mut hosts = head.headers.get_all(HOST).iter().map(text);
         let host = hosts.next().unwrap_or_default();
@@ -75,10 +77,13 @@ impl Guard {
         is_allowed.then_some(()).ok_or(Forbidden::FetchSite)
     }
 
-    /// Many proxies replace `Host`, or drop its port. The page's header shows that the request has stayed
-    /// within its origin, which must then have a name that no stranger can point at the proxy.
+    /// Whether a request whose `origin` differs from its `host` comes from the console's own page
+    /// through a proxy. Many proxies replace `Host`, or drop its port. `SESSION_HEADER` shows that
+    /// the request has stayed within its origin. That origin must also have a name that an attacker
+    /// cannot point at the proxy.
     fn is_behind_proxy(&self, head: &Parts, origin: &str, host: &str) -> bool {
-        // Without the browser's word, a proxy that answers for CORS could admit the page at any address.
+        // Any other allowed host counts only if the browser reports `same-origin`. A proxy that
+        // answers CORS preflights could otherwise let a page at any IP address send the header.
         let is_attested = head
             .headers
             .get("sec-fetch-site")
@@ -96,7 +101,8 @@ impl Guard {
         !host.is_empty() && self.names.iter().any(|it| it.eq_ignore_ascii_case(host))
     }
 
-    /// The port is ignored, because a container's port is published under another number.
+    /// Whether a host is an IP address or an allowed name. The port is ignored, because a
+    /// container's port is published under another number.
     fn allows(&self, authority: &str) -> bool {
         let host = without_port(authority).to_ascii_lowercase();
         let bracketed = host.strip_prefix('[').and_then(|it| it.strip_suffix(']'));

@@ -1,4 +1,6 @@
-//! Checks the users of an HTTP port with the certificates and the credentials of a listener.
+//! Checks the users of an HTTP port with the certificates and the credentials of a Kafka listener.
+//! The schema registry and the console have no security settings of their own; each uses those of
+//! one listener of the node.
 
 use std::sync::Arc;
 
@@ -18,7 +20,8 @@ use barnabas_security::principal::Principal;
 
 const TOKEN_MECHANISM: &str = "OAUTHBEARER";
 
-/// The check of a password takes milliseconds of a processor, and anyone can ask for one.
+/// Limits the password checks that run at once. Each takes milliseconds of CPU time, and an
+/// unauthenticated client can ask for one.
 static PASSWORD_CHECKS: Semaphore = Semaphore::const_new(2);
 
 #[derive(Clone)]
@@ -28,10 +31,12 @@ pub enum Credentials {
     Token(String),
 }
 
+/// Authenticates the clients of one HTTP port.
 pub struct Logins {
     pub options: Arc<Options>,
     /// The listener that `select` has returned at the start.
     pub listener: LoginListener,
+    /// Returns the listener whose settings the port uses under the given options.
     pub select: fn(&BrokerConfig) -> Result<LoginListener, ConfigError>,
     pub tls: TlsListeners,
     /// Set if the listener uses SASL.
@@ -49,7 +54,9 @@ impl Logins {
         })
     }
 
-    /// Listeners can be added and changed while the node runs, and may then secure it.
+    /// Fails if this port is open without a login, but would need one under the current options.
+    /// Listeners can be added and changed while the node runs, and the port must not stay a way
+    /// around them.
     pub fn check_listeners(&self) -> Result<(), &'static str> {
         match (self.select)(&self.options.current().config) {
             Ok(current) if self.listener.needs_login || !current.needs_login => Ok(()),
@@ -59,6 +66,7 @@ impl Logins {
         }
     }
 
+    /// Whether clients log in with a password or a token, that is, whether the listener uses SASL.
     pub fn takes_credentials(&self) -> bool {
         self.sasl.is_some()
     }
@@ -69,7 +77,8 @@ impl Logins {
             .is_some_and(|it| it.sasl.mechanism(TOKEN_MECHANISM).is_some())
     }
 
-    /// The principal of a client on a port that takes no credentials.
+    /// The principal of a client on a port without SASL: that of its certificate, or ANONYMOUS if
+    /// the listener requires none.
     pub fn without_credentials(&self, peer: &Peer) -> Result<Principal, &'static str> {
         if self.listener.needs_login && peer.principal == Principal::ANONYMOUS {
             let cause = "a client certificate is needed";
@@ -80,7 +89,8 @@ impl Logins {
         Ok(peer.principal.clone())
     }
 
-    /// A failure is reported and delayed as on the listener.
+    /// Verifies a password or a token, and returns its principal. As on the Kafka listener, a
+    /// failure is reported and its response is delayed.
     pub async fn check(
         &self,
         credentials: Credentials,

@@ -1,4 +1,5 @@
-//! Reports the refusals of an HTTP port in the places where its listener reports its own.
+//! Reports the failed logins and refused requests of an HTTP port. The port authenticates with the
+//! settings of a Kafka listener, so they go to that listener's metrics, the log and the console.
 
 use std::net::SocketAddr;
 use std::sync::{Arc, Weak};
@@ -11,11 +12,11 @@ use barnabas_net::failed_login::{FailedLogin, Stage};
 use barnabas_os::log_limit::LogLimit;
 use barnabas_security::session::Caller;
 
-/// Where a port that uses the logins of a listener reports what it refuses.
+/// Reports what one HTTP port refuses.
 pub struct PortRefusals {
     service: &'static str,
     listener: String,
-    /// A port must not keep the files of a stopped node open.
+    /// Weak, because a port must not keep the files of a stopped node open.
     node: Weak<NodeView>,
     log_limit: LogLimit,
 }
@@ -62,7 +63,7 @@ impl PortRefusals {
         }
     }
 
-    /// Only brokers keep refusals.
+    /// The console's list of refusals, which only a running broker has.
     fn activity(&self) -> Option<Arc<Activity>> {
         Some(self.node.upgrade()?.broker.get()?.node.activity.clone())
     }

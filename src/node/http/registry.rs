@@ -30,6 +30,7 @@ const CONTENT_TYPE: &str = "application/vnd.schemaregistry.v1+json";
 const CONNECTIONS_MAX: usize = 512;
 const TARGET_BYTES_MAX: usize = 8 << 10;
 const BODY_BYTES_MAX: usize = 4 << 20;
+/// The longest text of a refusal that is recorded for the console.
 const REFUSAL_BYTES_MAX: usize = 450;
 
 /// What the port of the registry needs of its node.
@@ -56,7 +57,8 @@ impl RegistryPort {
         } else {
             head.method.as_str()
         };
-        // A browser sends JSON to another origin only after asking, but a form without.
+        // A browser sends JSON to another origin only after a CORS preflight, but sends a form
+        // without one. Requiring JSON keeps foreign pages from posting here.
         let is_json = text_of(head, header::CONTENT_TYPE)
             .split(';')
             .next()
@@ -101,7 +103,8 @@ impl RegistryPort {
             "basic" => basic(text),
             _ => None,
         };
-        // A client sends its credentials only after it was asked for them, so none is no failure.
+        // A client sends its credentials only after it was asked for them, so a missing header is
+        // not reported as a failed login.
         if credentials.is_none() && head.headers.contains_key(header::AUTHORIZATION) {
             let why = Rejection::because("the header Authorization is not valid Basic or Bearer");
             let refusals = &self.logins.refusals;
@@ -123,12 +126,14 @@ impl RegistryPort {
     }
 }
 
-/// Clients ask for what does not exist in their normal work, and a failed login has its own report.
+/// Whether a response is logged and recorded as a refusal. A 404 is part of a client's normal work,
+/// and a 401 is reported as a failed login.
 fn is_refusal(response: &Response) -> bool {
     !matches!(response.status, 200 | 401 | 404)
 }
 
-/// The text is cut between words, since ACLs cannot be applied to a part of a name.
+/// The entry for the console. A long text is cut between words, because names in it are later
+/// hidden by ACLs, which cannot match a part of a name.
 fn describe_refusal(head: &Parts, response: &Response) -> Refused {
     let method = &head.method;
     let path = head.uri.path();
@@ -152,6 +157,7 @@ fn text_of(head: &Parts, name: HeaderName) -> &str {
         .unwrap_or_default()
 }
 
+/// Decodes the Base64 `user:password` of HTTP Basic authentication.
 fn basic(credentials: &str) -> Option<Credentials> {
     let text = String::from_utf8(BASE64_STANDARD.decode(credentials.trim()).ok()?).ok()?;
     let (user, password) = text.split_once(':')?;

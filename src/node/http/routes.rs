@@ -69,7 +69,8 @@ async fn live() -> Response {
     respond(&Answer::unless(Question::Live, Vec::new()))
 }
 
-/// Other parameters are ignored, since some probes add their own. So a likely misspelling counts too.
+/// Serves `/readyz`. Unknown parameters are ignored, since some probes add their own. So that a
+/// misspelled `sync` is not ignored too, any parameter that begins with it counts.
 async fn ready(State(handlers): State<Arc<Handlers>>, uri: Uri) -> Response {
     let mut parameters = uri.query().unwrap_or_default().split('&');
     let needs_sync = parameters.any(|it| it.starts_with("sync"));

@@ -71,6 +71,7 @@ pub struct PortTls {
 }
 
 impl Settings {
+    /// The settings of a port without TLS or logins, such as that of metrics.
     fn plain(shares_sockets: bool) -> Self {
         Self {
             shares_sockets,
@@ -111,7 +112,7 @@ impl HttpServer {
         Ok(server)
     }
 
-    /// Takes a port, but leaves it closed.
+    /// Binds a port without listening on it yet.
     pub async fn bind(address: &HttpAddress) -> io::Result<BoundSocket> {
         let address = net::resolve(&address.host, address.port).await?;
         net::bind(address, SOCKET_OPTIONS)
@@ -122,7 +123,8 @@ impl HttpServer {
         Self::listen(socket, router, Settings::plain(true))
     }
 
-    /// Opens a port for users, with the TLS of their listener. Each request has its [`Peer`].
+    /// Opens the port of the schema registry or the console, with keep-alive and, given `tls`, the
+    /// certificates of a Kafka listener. Each request has its [`Peer`].
     pub fn serve_users(
         socket: BoundSocket,
         router: Router,
@@ -183,6 +185,8 @@ struct OpenConnection {
 
 impl Connections {
     async fn accept(self: Arc<Self>, listener: TcpListener, tasks: Tasks) {
+        // One permit for each connection task. At the limit, a new connection waits here until the
+        // one that `register` has evicted is gone.
         let places = Arc::new(Semaphore::new(self.settings.connections_max));
         loop {
             let (stream, peer) = match listener.accept().await {
@@ -324,7 +328,8 @@ impl Connections {
     }
 }
 
-/// A browser that has got a URL without `https` shows the response to its plain request.
+/// Performs the TLS handshake. A client that speaks plain HTTP gets a response that asks for
+/// `https`. The error is the cause to report, or `None` for a lost connection.
 async fn accept_tls(
     acceptor: TlsAcceptor,
     stream: TcpStream,

@@ -6,9 +6,10 @@ use std::fmt;
 /// The query with which [`Question::CanStop`] accepts losses that no waiting can avoid.
 pub const ACCEPT_UNAVOIDABLE: &str = "accept-unavoidable";
 
-/// The query of [`Question::CanShrink`], before the lowest id that is to go.
+/// The query of [`Question::CanShrink`], followed by the lowest broker id to be removed.
 pub const FROM_ID: &str = "from-id=";
-/// The beginning of its reason if these brokers have replicas. Other reasons leave that open.
+/// The prefix of the reason that `Question::CanShrink` gives if these brokers have replicas. Any
+/// other reason means that this could not be determined.
 pub const HAS_REPLICAS: &str = "replicas: ";
 
 /// What a health check asks.

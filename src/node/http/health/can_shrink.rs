@@ -9,6 +9,7 @@ use crate::view::NodeView;
 use barnabas_base::NodeId;
 use barnabas_base::units::counted;
 
+/// Answers whether the brokers with the id `first` or higher have no replicas.
 pub(crate) fn can_shrink(node: &NodeView, first: NodeId) -> Answer {
     Answer::unless(
         Question::CanShrink,
@@ -40,7 +41,7 @@ fn check(node: &NodeView, first: NodeId) -> Result<(), String> {
     if count == 0 {
         return Ok(());
     }
-    // Otherwise the drain would fill the empty ones.
+    // The suggested command names the empty brokers too, or it would move replicas to them.
     brokers.extend(
         metadata
             .image

@@ -43,7 +43,8 @@ pub(crate) struct StopCheck(Mutex<Checks>);
 /// The newest checks, each with the time at which it began.
 #[derive(Default)]
 struct Checks {
-    /// The next request continues a check whose client has left.
+    /// The check in progress. It is stored so that the next request can continue it if its client
+    /// leaves.
     running: Option<(Instant, BoxFuture<'static, Findings>)>,
     finished: Option<(Instant, Findings)>,
 }
@@ -57,6 +58,8 @@ struct Findings {
 }
 
 impl StopCheck {
+    /// Answers from a check that began after this call. With `accepts_losses`, unavoidable losses
+    /// do not make the answer no.
     pub(crate) async fn answer(&self, node: &Arc<NodeView>, accepts_losses: bool) -> Answer {
         let asked = clock::now();
         let checks = &mut *self.0.lock().await;
@@ -121,6 +124,7 @@ impl Findings {
         Ok(())
     }
 
+    /// Records what the stop of `node` would do to the majority of the quorum.
     fn add_voters(&mut self, node: NodeId, voters: &Voters) {
         let majority = voters.majority();
         let count = voters.count();
@@ -139,6 +143,8 @@ impl Findings {
         }
     }
 
+    /// Probes the other in-sync brokers, and records the partitions that this node's stop would
+    /// harm.
     async fn examine_partitions(
         &mut self,
         node: &NodeView,
@@ -166,7 +172,8 @@ impl Findings {
         Ok(())
     }
 
-    /// `failures` explains why some brokers do not count.
+    /// Records each kind of loss as an obstacle or as unavoidable. `failures` explains why some
+    /// brokers do not count as available.
     fn add_losses(&mut self, losses: &Losses, failures: Vec<String>) {
         let Losses {
             leaderless,
@@ -196,7 +203,8 @@ impl Findings {
         }
     }
 
-    /// The next coordinator would begin the load again, and so prolong the wait of its clients.
+    /// Records an obstacle while a coordinator is loading. Its successor would begin the load
+    /// again, and so prolong the wait of its clients.
     fn add_coordinators(&mut self, node: &NodeView) {
         let is_loading = node.broker.get().is_some_and(|it| {
             it.groups.is_loading()
@@ -236,7 +244,8 @@ async fn probe(image: &MetadataImage, id: NodeId, connector: &NodeConnector) -> 
     let response = response.map_err(|_| format!("{host}:{port} did not respond in time"))?;
     match response.map_err(|it| it.to_string())? {
         Some(Route::OtherProcess) => Err(format!("another process responds at {host}:{port}")),
-        // Apache Kafka ignores the field.
+        // `None` comes from Apache Kafka, which ignores the tagged field that asks for its
+        // identity.
         Some(Route::Direct | Route::Indirect) | None => Ok(()),
     }
 }

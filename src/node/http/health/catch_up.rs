@@ -15,7 +15,9 @@ use barnabas_metadata::image::MetadataImage;
 pub(super) struct CatchUp(Mutex<Option<Vec<(TopicId, i32)>>>);
 
 impl CatchUp {
-    /// `image` must have the registration of this process, since an older one has the ISRs of its predecessor.
+    /// Names the partitions in which the broker has yet to catch up, and forgets those in which it
+    /// has. `image` must have the registration of this process, since an older one has the ISRs of
+    /// its predecessor.
     pub(super) fn reason(&self, image: &MetadataImage, node: NodeId) -> Option<String> {
         let all = || {
             image

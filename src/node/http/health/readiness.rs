@@ -1,8 +1,9 @@
 //! Whether this node can do its job. The check reads only the state of this node, and so needs no
 //! other node to respond.
 //!
-//! Coordinators that load do not count, and replicas that catch up only on request: both are normal
-//! work of a ready broker, and a load balancer would take it from the clients of all its other partitions.
+//! A loading coordinator never makes a broker unready, and a replica that is catching up does so
+//! only with the query `?sync`. Both are normal work, and a load balancer would otherwise take the
+//! broker away from the clients of all its other partitions.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -28,7 +29,8 @@ const DISK_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// The state between checks.
 pub(crate) struct ReadinessCheck {
-    /// A disk that hangs holds up one thread, however many checks ask for its space.
+    /// Has one permit, so that a disk that hangs blocks only one thread, however many checks ask
+    /// for its space.
     disk_access: Arc<Semaphore>,
     catch_up: CatchUp,
 }
@@ -41,6 +43,8 @@ impl ReadinessCheck {
         }
     }
 
+    /// With `needs_sync`, a broker's replicas must also have caught up since its start, and a
+    /// controller must not have lost its vote.
     pub(crate) async fn answer(&self, node: &NodeView, needs_sync: bool) -> Answer {
         let mut reasons = self.reasons(node).await;
         if needs_sync
@@ -64,6 +68,7 @@ impl ReadinessCheck {
         Answer::unless(Question::Ready, reasons)
     }
 
+    /// All reasons why the node is not ready, apart from those of `needs_sync`.
     async fn reasons(&self, node: &NodeView) -> Vec<String> {
         let quorum = match running_quorum(node) {
             Ok(quorum) => quorum,
@@ -137,6 +142,7 @@ pub(super) fn missing_controller(quorum: &QuorumView) -> Option<String> {
     ))
 }
 
+/// The reason why a controller is not ready, if any.
 fn controller_state(node: &NodeView, quorum: &QuorumView) -> Option<String> {
     let Some(controller) = node.controller.get() else {
         return Some("starting: the controller does not listen yet".to_owned());
@@ -148,6 +154,7 @@ fn controller_state(node: &NodeView, quorum: &QuorumView) -> Option<String> {
     metadata_lag(node, quorum, applied.end_offset)
 }
 
+/// The reason why a broker is not ready, if any: the step of its start, or its state since.
 fn broker_state(node: &NodeView, quorum: &QuorumView) -> Option<String> {
     let Some(replicas) = node.replicas.get() else {
         return Some("not registered: the broker waits for a controller to accept it".to_owned());
@@ -164,6 +171,7 @@ fn broker_state(node: &NodeView, quorum: &QuorumView) -> Option<String> {
     }
 }
 
+/// The progress of a broker that is opening its logs; `None` at other times.
 fn recovery(node: &NodeView, quorum: &QuorumView, replicas: &ReplicaManager) -> Option<String> {
     let progress = replicas.load_progress()?;
     let image = quorum.image().borrow().image.clone();
@@ -196,7 +204,8 @@ fn running_broker_state(
     }
 }
 
-/// A node may lag behind the metadata log as long as a follower behind any other log.
+/// The reason if the metadata at `end_offset` lags by more than `replica.lag.time.max.ms`, which is
+/// what a follower of any other log is allowed.
 fn metadata_lag(node: &NodeView, quorum: &QuorumView, end_offset: i64) -> Option<String> {
     let lag_max_ms = node.options.get()?.startup_config().replica_lag_time_max_ms;
     let lag = quorum.lag_of(end_offset);
@@ -206,7 +215,7 @@ fn metadata_lag(node: &NodeView, quorum: &QuorumView, end_offset: i64) -> Option
     })
 }
 
-/// Blocks on the file systems.
+/// A reason for each directory that has failed or is full. Blocks on the file systems.
 fn unusable_directories(metadata_dir: &Path, dirs: Option<&LogDirs>) -> Vec<String> {
     let (paths, online) = dirs.map(|it| (it.paths(), it.dirs())).unwrap_or_default();
     let is_full = || {

@@ -3,6 +3,8 @@
 //! A voter that has just ended still looks current in one description. So a voter counts only if it
 //! acknowledges the log after the check has begun. A majority of such voters also proves that the
 //! controller has not been replaced, and so that its high watermark is the newest.
+//!
+//! A *description* is the state of the quorum as DescribeQuorum returns it.
 
 use std::time::Duration;
 
@@ -77,7 +79,8 @@ impl Voters {
         remaining + usize::from(self.depends_on(node)) >= self.majority()
     }
 
-    /// A voter whose broker shuts down still acknowledges the log, but is about to end with it.
+    /// Counts as missing each voter whose broker is in controlled shutdown. It still acknowledges
+    /// the log, but is about to end with it.
     pub(super) fn exclude_stopping(&mut self, image: &MetadataImage) {
         let is_stopping = |id: &mut NodeId| {
             let broker = image.brokers.registration(*id);
@@ -90,6 +93,7 @@ impl Voters {
             .extend(self.current.extract_if(.., is_stopping));
     }
 
+    /// Divides the voters by whether they have made progress between two descriptions.
     fn compare(first: &Description, last: &Description) -> Self {
         let began_ms = first.voters.iter().map(|it| it.last_fetch_ms).max();
         let is_new = |time_ms: i64| Some(time_ms) > began_ms;
@@ -129,6 +133,7 @@ pub(super) async fn watch_voters(
     Ok(voters)
 }
 
+/// Describes the quorum locally if this node leads it, and asks the active controller otherwise.
 async fn describe(
     quorum: &QuorumView,
     controller: &ControllerChannel,

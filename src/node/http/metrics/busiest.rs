@@ -1,4 +1,7 @@
 //! Chooses the topics, partitions, groups and clients that get series when there are more than the cap.
+//!
+//! Something is *listed* if it has series of its own in a scrape. The *cap* is the most that may be
+//! listed (see `caps`).
 
 use std::cmp::Reverse;
 use std::hash::Hash;
@@ -24,7 +27,8 @@ pub(super) struct Candidate<K> {
     pub(super) traffic: u64,
     /// Decides among candidates without recent traffic.
     pub(super) precedence: Precedence,
-    /// Up to half of the places go to those in trouble first.
+    /// Whether it needs attention, like an under-replicated partition. Such candidates get up to
+    /// half of the cap before traffic decides.
     pub(super) is_troubled: bool,
 }
 
@@ -52,6 +56,8 @@ pub(super) struct Ranking<K> {
     updated: Option<Instant>,
 }
 
+/// The state of a candidate: its traffic counter at the last scrape, and its decaying recent
+/// traffic.
 #[derive(Clone, Copy, Default)]
 struct Score {
     traffic: u64,
@@ -134,6 +140,8 @@ fn best<'a, K: Ord>(all: impl Iterator<Item = &'a Scored<K>>, count: usize) -> V
 }
 
 impl Score {
+    /// The score after a scrape that reads the counter `traffic`. Earlier traffic is scaled by
+    /// `decay`.
     fn after(self, decay: f64, traffic: u64) -> Self {
         // A counter starts again when its client returns.
         let new = traffic.checked_sub(self.traffic).unwrap_or(traffic);
@@ -212,6 +220,7 @@ pub(super) fn largest<T, K: Ord>(
     kept
 }
 
+/// One round of `largest`, on items that are all in memory.
 fn keep_largest<T, K: Ord>(mut items: Vec<T>, cap: usize, key: impl Fn(&T) -> K) -> Vec<T> {
     if items.len() <= cap {
         return items;

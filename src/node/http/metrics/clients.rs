@@ -1,4 +1,5 @@
-//! The metrics that clients have pushed, and the broker's own metrics about these clients.
+//! The metrics that clients have pushed (KIP-714), and the broker's own metrics about these
+//! clients.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -61,8 +62,8 @@ fn name_of(instance: &InstanceSeries) -> ClientName {
     }
 }
 
-/// At most `cap` names. Only one connection of a client names its instance, so traffic is known
-/// only by user and client id.
+/// The at most `cap` pairs of user and client id with the most recent traffic. Only one connection
+/// of a client names its instance, so traffic is known only by user and client id.
 fn busiest_names(
     instances: &[InstanceSeries],
     connected: &Arc<ConnectedClients>,
@@ -108,7 +109,8 @@ fn in_turns<T>(groups: impl IntoIterator<Item = Vec<T>>) -> Vec<T> {
     items.into_iter().map(|(_, item)| item).collect()
 }
 
-/// Returns the written bytes. Writes nothing if they might exceed `bytes_max`.
+/// Writes the series of one client instance, and returns their size. Writes nothing if that might
+/// exceed `bytes_max`.
 fn write_series(
     out: &mut Exposition,
     instance: &InstanceSeries,

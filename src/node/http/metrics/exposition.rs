@@ -20,7 +20,8 @@ use barnabas_base::histogram::Histogram;
 
 /// Longer values of labels are cut. The longest name of a topic has 249 bytes.
 const LABEL_BYTES_MAX: usize = 256;
-/// Begins what stands for a control character, or for the rest of a long value.
+/// Marks an escape in a label value: the code of a control character, or the hash of the part of a
+/// long value that was cut off.
 const ESCAPE: char = char::REPLACEMENT_CHARACTER;
 
 /// The samples so far, by metric: the format demands that those of one metric are adjacent.
@@ -123,6 +124,7 @@ impl Exposition {
 
     /// The whole text, in the order of the table.
     pub(super) fn into_text(self) -> String {
+        // The 256 bytes are an estimate for the HELP and TYPE lines of a metric.
         let bytes = self.lines.iter().map(|lines| lines.len() + 256).sum();
         let mut text = String::with_capacity(bytes);
         for (metric, lines) in METRICS.iter().zip(self.lines) {
@@ -146,7 +148,8 @@ impl LabelValue {
     }
 }
 
-/// Without values, the result stands for the sum over all values of the labels.
+/// Pairs the label names of `metric` with `values`. Without values, the result stands for the sum
+/// over all values of the labels.
 fn label_set(metric: Metric, values: &[&LabelValue]) -> LabelSet {
     let names = metric.declaration().labels;
     debug_assert!(values.is_empty() || values.len() == names.len());
@@ -163,7 +166,8 @@ impl From<&str> for LabelValue {
         let mut value = String::with_capacity(kept.len());
         for character in kept.chars() {
             match character {
-                // The exporter takes a backslash for the beginning of an escape that is complete.
+                // The exporter would take a single backslash for the start of an escape sequence,
+                // and leave it unescaped.
                 '\\' => value.push_str("\\\\"),
                 '\n' => value.push('\n'),
                 _ if character.is_control()

@@ -1,8 +1,8 @@
 //! The metrics of the groups that a broker coordinates. A lag that is unknown has no sample, and
 //! neither has a sum that would contain it. Of each offset, a scrape keeps only a packed copy.
 //!
-//! Records in a partition without an offset make a sum a lower bound. That can last forever, so the
-//! sum keeps its sample for the alerts on it, unless it is 0.
+//! If a group has no offset in a partition with records, its total lag is only a lower bound. That
+//! can last forever, so the total is still reported for the sake of alerts, unless it is 0.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -17,7 +17,7 @@ use barnabas_api_common::context::BrokerServices;
 use barnabas_base::TopicPartition;
 use barnabas_coordinator::group::requests::GroupSummary;
 
-/// When lags compete for a place, a second counts as this many records.
+/// When lags are ranked to choose which get series, a second of lag counts as this many records.
 const RECORDS_PER_SECOND: f64 = 100.0;
 /// A group with members counts as this many records more, which displaces any group without.
 const WEIGHT_OF_MEMBERS: f64 = 50_000.0;
@@ -31,16 +31,19 @@ pub(super) struct GroupMetrics {
     commits: Laggards<(Arc<str>, TopicPartition)>,
 }
 
-/// The lags at some offsets together.
+/// The combined lag of several committed offsets, such as those of a group or of one of its topics.
 #[derive(Clone, Copy, Default)]
 struct Total {
     offsets: usize,
+    /// The offsets whose lag in records is unknown.
     unknown_offsets: usize,
     /// The partitions that may have records, but have no offset.
     uncommitted: usize,
     known_records: i64,
     oldest_seconds: f64,
+    /// Whether some lag in seconds is unknown, so that `oldest_seconds` is only a lower bound.
     lacks_seconds: bool,
+    /// The rank of this total when not all can get series.
     weight: f64,
 }
 
@@ -63,6 +66,7 @@ impl Total {
         })
     }
 
+    /// The lag in records to report. `None` if a part is unknown, or if it is a lower bound of 0.
     fn records(&self) -> Option<i64> {
         let is_informative = self.uncommitted == 0 || self.known_records > 0;
         (self.unknown_offsets == 0 && is_informative).then_some(self.known_records)
@@ -101,7 +105,8 @@ impl GroupMetrics {
         });
         let groups = self.groups.choose(caps.groups, totals, |(summary, total)| {
             let weight = match summary.members {
-                // Abandoned groups have the largest lags, which must only order them among each other.
+                // Abandoned groups have the largest lags. The logarithm keeps their order, but
+                // ranks them below all groups with members.
                 0 => total.weight.ln_1p(),
                 _ => total.weight + WEIGHT_OF_MEMBERS,
             };
@@ -178,7 +183,8 @@ fn collect_topics(
     }
 }
 
-/// Returns the number of committed offsets that are listed.
+/// Writes the series of the at most `cap` committed offsets with the largest lags, and returns
+/// their number.
 fn collect_commits(
     out: &mut Exposition,
     (groups, lags): (&[ListedGroup<'_>], &Lags<'_>),

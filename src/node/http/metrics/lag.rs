@@ -14,7 +14,8 @@ use barnabas_coordinator::lag::LagLookup;
 use barnabas_os::clock;
 use barnabas_protocol::tags::RECORD_TIMESTAMPS_MAX;
 
-/// A node remembers one offset that is behind for each so many bytes of its memory. Each takes up to 300.
+/// The history holds at most one lagging offset per this many bytes of the node's memory. An entry
+/// takes up to 300 bytes.
 const NODE_BYTES_PER_OFFSET: usize = 8 << 10;
 
 /// How far a committed offset is behind; `None` where that is unknown.
@@ -31,13 +32,18 @@ pub(super) struct LagHistory {
     scrapes: u64,
 }
 
+/// What is known about a committed offset that is below the high watermark.
 #[derive(Clone, Copy)]
 struct Behind {
     records: i64,
+    /// Whether the last scrape did not have this offset, so that its group is probably making
+    /// progress.
     has_moved: bool,
     lookup: Option<Lookup>,
 }
 
+/// The result of reading the record at a committed offset, and the number of the scrape that read
+/// it.
 #[derive(Clone, Copy)]
 struct Lookup {
     /// The timestamp of the next record; `None` if only transaction markers follow.
@@ -48,6 +54,7 @@ struct Lookup {
 /// The lags of one scrape, which are computed on demand.
 pub(super) struct Lags<'a> {
     history: &'a LagHistory,
+    /// The high watermark of each partition whose leader has answered.
     ends: FastMap<TopicPartition, i64>,
     pub(super) uncommitted: Uncommitted,
     now_ms: i64,
@@ -126,7 +133,8 @@ impl LagHistory {
                 break;
             }
             let known = before.get(&position);
-            // A record may have followed the markers.
+            // An earlier lookup stays valid if it found a record. If it found only transaction
+            // markers, it is valid only while the partition has not grown.
             let holds = |it: &&Behind| {
                 it.records == records || it.lookup.is_some_and(|found| found.timestamp.is_some())
             };
@@ -141,6 +149,8 @@ impl LagHistory {
                 },
             );
         }
+        // Offsets without a lookup come first, then those with the oldest. Among equals, stuck
+        // offsets come first, and then the largest lags.
         let due = largest(&self.behind, RECORD_TIMESTAMPS_MAX, |(_, it)| {
             (
                 Reverse(it.lookup.map(|it| it.scrape)),

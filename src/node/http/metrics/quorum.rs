@@ -54,7 +54,7 @@ pub(super) fn collect_quorum(
     out.set(Metric::QuorumCommitTime, commit_ms / commits.value());
 }
 
-/// The active controller reports how its voters follow.
+/// Reports the lag of each voter and whether it fetches. Only the active controller has these.
 pub(super) fn collect_voters(out: &mut Exposition, quorum: &QuorumView, config: &BrokerConfig) {
     let voters = quorum.describe().map(|it| it.voters).unwrap_or_default();
     let end = voters.iter().map(|it| it.log_end_offset).max().unwrap_or(0);

@@ -145,6 +145,7 @@ fn collect_replication(out: &mut Exposition, stats: &ReplicationStats) {
     );
 }
 
+/// Writes the sums over all replicas. `traffic` is that of the replicas that have left this broker.
 fn collect_node(
     out: &mut Exposition,
     manager: &ReplicaManager,
@@ -176,6 +177,8 @@ fn traffic_samples(traffic: &TrafficCounts) -> [(Metric, f64); TRAFFIC_BY_TOPIC.
     TRAFFIC_BY_TOPIC.map(|(metric, kind)| (metric, traffic.of(kind).value()))
 }
 
+/// Sums the replicas by topic. `departed` is the traffic of replicas that have left this broker,
+/// which is included so that counters do not decrease.
 fn sums_by_topic(replicas: &[Replica], departed: DepartedTraffic) -> Vec<(Arc<str>, TopicSums)> {
     let mut by_name = BTreeMap::new();
     for (id, (name, traffic)) in departed.by_topic {
@@ -324,7 +327,8 @@ impl Replica {
     }
 }
 
-/// The result exceeds 100 until retention can delete a whole segment.
+/// The size of a log as a percentage of `retention.bytes`; 0 without a limit. The result exceeds
+/// 100 until retention can delete a whole segment.
 fn retention_percent(size: u64, retention_bytes: i64) -> u64 {
     let limit = u64::try_from(retention_bytes).unwrap_or(0);
     size.saturating_mul(100).checked_div(limit).unwrap_or(0)

@@ -43,6 +43,8 @@ pub(super) async fn read_start_offsets(
     unknown
 }
 
+/// Replaces the share partitions of `group` by their start offsets in `all`. A topic without any
+/// start offset counts as uncommitted.
 fn add_offsets(group: &mut GroupSummary, all: &[Progress]) {
     let row = |it: &Progress| {
         Some(PartitionOffset {

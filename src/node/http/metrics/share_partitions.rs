@@ -63,7 +63,7 @@ pub(super) fn collect(out: &mut Exposition, shares: &ShareManager, caps: Caps) {
         out.add_all(&[&LabelValue::from(&**name)], &samples(counts));
     }
 
-    // Beyond the cap, those with the fullest windows are listed.
+    // Beyond the cap, the share partitions with the most records in flight get series.
     let partitions = &mut snapshot.partitions;
     out.omit(
         "share_partitions",

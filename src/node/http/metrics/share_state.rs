@@ -20,6 +20,7 @@ pub(super) fn collect(out: &mut Exposition, broker: &BrokerServices) {
     }
     for index in topic.partitions.keys() {
         let partition = broker.replicas.partition(topic.id, *index);
+        // The leader epoch -1 stands for any epoch.
         let led = partition.filter(|it| it.check_leader(-1).is_ok());
         if let Some(offset @ 1..) = led.map(|it| it.offsets().log_start_offset) {
             let labels = [&SHARE_GROUP_STATE_TOPIC.into(), &(*index).into()];

@@ -38,6 +38,8 @@ impl Declaration {
     }
 }
 
+/// Generates the enum `Metric` and the table `METRICS` from rows of the form `Variant: Kind "name"
+/// [labels];`. The doc comment of a row becomes its help text.
 macro_rules! metrics {
     ($($section:literal {$(
         $(#[doc = $help:literal])+ $variant:ident: $kind:ident $name:literal $([$($label:ident),+])?;

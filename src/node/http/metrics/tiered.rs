@@ -36,6 +36,7 @@ pub(super) struct TieredMetrics {
 #[derive(Default)]
 struct Sums {
     counts: Counts,
+    /// The sums over the partitions that this broker leads.
     led: PartitionStats,
 }
 
@@ -107,7 +108,7 @@ impl Sums {
             (Metric::RemoteSegments, self.led.remote.segments),
         ];
         out.add_all(labels, &gauges.map(|(metric, it)| (metric, it.value())));
-        // Kafka's whole milliseconds would be 0 for all but the longest lists.
+        // Kafka's whole milliseconds would be 0 for all but the longest lists of segments.
         let computation_ms = self.led.size_computation.value() * 1000.0;
         out.add_all(labels, &[(Metric::RemoteSizeComputation, computation_ms)]);
     }

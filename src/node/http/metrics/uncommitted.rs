@@ -53,6 +53,7 @@ impl Uncommitted {
         }
     }
 
+    /// The number of partitions of a topic that may have records and are missing from `offsets`.
     pub(super) fn in_topic(&self, offsets: &TopicOffsets) -> usize {
         self.0.get(&offsets.topic).map_or(0, |filled| {
             let committed = offsets.indexes().filter(|it| filled.contains(it));
@@ -60,6 +61,7 @@ impl Uncommitted {
         })
     }
 
+    /// The number of partitions that may have records and lack an offset, in all topics of a group.
     pub(super) fn in_group(&self, group: &GroupSummary) -> usize {
         let whole = group
             .uncommitted_topics
