@@ -1,5 +1,6 @@
-//! The way to the brokers on behalf of a user. The own broker executes a task directly, and the others
-//! get it over the listener between brokers (`api/dispatch/console`).
+//! Sends the console's work to brokers on behalf of the logged-in user. A `Task` is a Kafka request
+//! or a question that only the console asks. The broker of this process executes it directly, and
+//! other brokers get it over the inter-broker listener (`api/dispatch/console`).
 
 use std::borrow::Cow;
 use std::sync::atomic::{AtomicI32, Ordering};
@@ -21,7 +22,8 @@ use barnabas_security::session::Caller;
 
 /// The client id in logs and for quotas.
 const CLIENT_ID: &str = "barnabas-console";
-/// No broker has this address. It gets the requests that any broker can execute.
+/// The bootstrap address of the console's clients. No broker has it: requests to it go to the
+/// broker in `Brokers::first`.
 const ANY_BROKER: (&str, u16) = ("127.0.0.1", 0);
 
 /// What the node of a console can do itself.
@@ -49,6 +51,8 @@ impl Brokers {
         Ok(self.node()?.metadata.borrow().image.clone())
     }
 
+    /// Has the broker `node` execute a task with the permissions of `caller`, and returns its
+    /// answer.
     pub(crate) async fn ask(
         &self,
         node: NodeId,
@@ -138,6 +142,7 @@ impl Brokers {
         }
     }
 
+    /// The broker that advertises this address on the inter-broker listener.
     fn at(&self, (host, port): (&str, u16)) -> Result<NodeId, Refusal> {
         let node = self.node()?;
         let listener = &node.options.startup_config().endpoints.inter_broker;
@@ -166,6 +171,7 @@ fn stopped() -> Refusal {
     unavailable("The node has stopped.")
 }
 
+/// Replaces the sockets of an admin client: it passes each request to `Brokers::send` as this user.
 struct UserRelay(Arc<Brokers>, Caller);
 
 impl Relay for UserRelay {

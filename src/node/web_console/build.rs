@@ -15,6 +15,7 @@ fn main() -> io::Result<()> {
     )
 }
 
+/// Adds to `rows` the Rust source of a `(path, bytes)` entry for each file below `directory`.
 fn list(directory: &Path, rows: &mut Vec<String>) -> io::Result<()> {
     for entry in fs::read_dir(directory)? {
         let path = entry?.path();

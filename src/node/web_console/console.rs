@@ -20,9 +20,11 @@ use barnabas_http::Logins;
 use barnabas_os::clock;
 use barnabas_security::session::Caller;
 
-/// The clients of the calls have shorter limits of their own.
+/// The time limit of a request to another broker. The admin clients of the calls have shorter
+/// limits of their own.
 const BROKER_TIMEOUT: Duration = Duration::from_secs(15);
-/// With two, a leader that does not respond does not stop the searches in other topics.
+/// The most calls that read records at once. With two, one leader that does not respond does not
+/// stop the searches in other topics.
 const READERS_MAX: usize = 2;
 
 const BROKERS_BEHIND: &str = "No broker that responds has the newest metadata, so recent changes may be \
@@ -74,7 +76,8 @@ impl Console {
         })
     }
 
-    /// Fails with the way out if the console has no login although its cluster is secured.
+    /// Fails if the console needs no login although its cluster is secured. The error says how to
+    /// correct that.
     pub(crate) fn check_logins(&self) -> Result<(), &'static str> {
         self.logins.check_listeners()?;
         match self.shared.brokers.role {
@@ -89,6 +92,8 @@ impl Console {
         Context::new(self.shared.clone(), caller)
     }
 
+    /// Runs a call on the console's thread as `caller`, and returns its JSON. `body` has its
+    /// arguments.
     pub(crate) async fn execute(
         &self,
         call: &'static Call,
@@ -118,6 +123,7 @@ impl Console {
     }
 }
 
+/// Executes a call on a node without a broker, after finding a broker that responds.
 async fn execute_on_controller(
     ctx: &Context,
     call: &Call,
@@ -136,7 +142,8 @@ async fn execute_on_controller(
     };
     let mut answer = (call.execute)(ctx, body).await?;
     if progress == Progress::Behind {
-        // Not among the warnings, which in a read of records name what was left out.
+        // This has its own field and is not one of the warnings, which in a read of records name
+        // what was left out.
         let mut fields: Value = answer.parse().expect("a call returns JSON");
         fields["behind"] = BROKERS_BEHIND.into();
         answer = fields.to_string();

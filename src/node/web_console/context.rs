@@ -1,4 +1,7 @@
 //! What a call can use. All of it is limited to what the user may see and do.
+//!
+//! A *call* is one request of the page. A *sample* is a recent snapshot of the cluster's brokers,
+//! topics and groups, read with the permissions of one user.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -30,7 +33,8 @@ use barnabas_security::session::Caller;
 
 const READ_TIMEOUT: Duration = Duration::from_secs(3);
 const CHANGE_TIMEOUT: Duration = Duration::from_secs(12);
-/// The first view of the page waits for this search.
+/// How long a broker has to say whether it serves the registry. It is short, because the first view
+/// of the page waits for it.
 const REGISTRY_SEARCH_TIME: Duration = Duration::from_secs(1);
 
 /// What all calls share.
@@ -39,7 +43,8 @@ pub(crate) struct Shared {
     pub(crate) samples: Samples,
     /// Limits the calls that have batches in memory.
     pub(crate) readers: Semaphore,
-    /// The end of the pause that searches make for the clients of the broker.
+    /// No search fetches before this time. Searches pause after each fetch, so that they leave time
+    /// for the broker's clients.
     pub(crate) paused_until: Mutex<Instant>,
     /// The listener whose addresses the page shows.
     pub(crate) listener: String,
@@ -81,6 +86,7 @@ impl Context {
         Ok(admin)
     }
 
+    /// A sample that is less than a second old, with the offsets of the groups in `scope`.
     pub(crate) async fn sample(&self, scope: GroupScope) -> Result<Arc<TimedSample>, Failure> {
         let Shared {
             samples, brokers, ..
@@ -90,8 +96,9 @@ impl Context {
             .await
     }
 
-    /// A sample can be older than an ACL, and ListGroups shows all groups to a user who may describe
-    /// the cluster. So each name from a sample is checked again.
+    /// Whether the user may describe a resource. A sample can be older than an ACL, and ListGroups
+    /// shows all groups to a user who may describe the cluster. So each name from a sample is
+    /// checked again.
     pub(crate) fn sees(&self, resource: Resource<'_>) -> bool {
         self.permissions.allow(Operation::Describe, resource)
     }
@@ -163,7 +170,8 @@ impl Context {
         serde_json::from_slice(&answer).map_err(|why| missing_answer(node, &why.to_string()))
     }
 
-    /// Fails with a clause that gives the reason.
+    /// Like `ask`, for an answer that need not be JSON. The error is a clause that gives the
+    /// reason.
     pub(crate) async fn ask_for_bytes(
         &self,
         node: NodeId,

@@ -15,9 +15,10 @@ use barnabas_os::clock;
 use barnabas_protocol::error::Refusal;
 use barnabas_security::session::Caller;
 
-/// The time that the broker of the last call has, before all others are asked too.
+/// The broker that served the last call is asked first. The others are asked after this time.
 const HEAD_START: Duration = Duration::from_millis(500);
-/// After this time, a broker that is behind is good enough. One that hangs would delay every call.
+/// How long the search waits for a broker with the newest metadata before it accepts one that is
+/// behind. Otherwise a broker that hangs would delay every call.
 const PREFERENCE_TIME: Duration = Duration::from_secs(1);
 const SEARCH_TIME: Duration = Duration::from_secs(3);
 
@@ -31,8 +32,9 @@ pub(crate) enum Progress {
     Behind,
 }
 
-/// Chooses a broker that responds, and prefers one that has caught up, so that the call sees earlier
-/// changes. A client would repeat a refused request until its time limit, and log each attempt.
+/// Chooses a broker that responds, and prefers one that has caught up, so that the call sees
+/// earlier changes. The choice is stored in `brokers.first`. It is made before the call, because
+/// the admin client would repeat a refused request until its time limit, and log each attempt.
 pub(crate) async fn first_broker(brokers: &Brokers, caller: &Caller) -> Result<Progress, Refusal> {
     let node = brokers.node()?;
     let published = node.metadata.borrow().clone();
@@ -104,8 +106,9 @@ async fn best_answer(
     better.ok().flatten().unwrap_or(Ok(first))
 }
 
-/// Fails with the way out unless a console without logins is sure that the brokers have none either.
-/// It cannot know whether the TLS of a broker demands certificates.
+/// Checks that a console without logins gives no access that the brokers would deny: all their
+/// listeners must be PLAINTEXT. TLS counts as secured, since the metadata does not show whether a
+/// broker demands certificates. The error says how to correct that.
 pub(crate) fn check_brokers_are_open(brokers: &Brokers) -> Result<(), &'static str> {
     let node = brokers.node().map_err(|_| "the node has stopped")?;
     let published = node.metadata.borrow().clone();

@@ -14,7 +14,8 @@ pub(crate) struct Failure {
     /// The name of an error of Kafka, or one in lower case.
     pub(crate) code: &'static str,
     pub(crate) message: String,
-    /// 200 for what the page meets in its normal work, since browsers log any other as an error.
+    /// The HTTP status. It is 200 for failures that are part of normal use, since browsers log any
+    /// other as an error.
     pub(crate) status: u16,
 }
 
@@ -51,7 +52,7 @@ impl Failure {
         )
     }
 
-    /// The effect would differ from the one that the user has seen.
+    /// The failure of a change whose effect would differ from the preview that the user has seen.
     pub(crate) fn changed(what: &str) -> Self {
         let message = format!("{what} since the preview, so nothing was done. Look at it again.");
         Self::new("changed", message)

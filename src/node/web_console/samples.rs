@@ -1,5 +1,6 @@
-//! The recent state of the cluster for each user. The tabs of a user share it, and no other user gets
-//! it, since the ACLs have decided what it contains.
+//! Caches a *sample* for each user: a snapshot of the cluster's brokers, topics and groups. The
+//! tabs of a user share it, and no other user gets it, since the ACLs have decided what it
+//! contains.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -14,13 +15,15 @@ use barnabas_admin::sampling::sampler::{GroupScope, Omissions, Sampler};
 use barnabas_os::clock;
 use barnabas_security::session::Caller;
 
+/// How long a sample is reused.
 const AGE_MAX: Duration = Duration::from_millis(900);
 /// A broker that does not respond delays only one sample by this time.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(3);
-/// The page polls more often than that.
+/// A user's sample is freed after this time without a call. An open page polls more often.
 const UNUSED_MAX: Duration = Duration::from_secs(6);
 const USERS_MAX: usize = 16;
-/// All samples together have one group for each so many bytes of the node's memory. It takes about 800.
+/// All samples together hold at most one group per this many bytes of the node's memory. A group
+/// takes about 800 bytes.
 const NODE_BYTES_PER_GROUP: usize = 8 << 10;
 
 pub(crate) struct TimedSample {
@@ -32,6 +35,7 @@ pub(crate) struct TimedSample {
 }
 
 impl TimedSample {
+    /// Whether this sample is fresh and has all groups of `scope`.
     fn serves(&self, scope: &GroupScope) -> bool {
         let has_all = self.scope == GroupScope::All && self.sample.omitted_groups == 0;
         clock::now() - self.ended <= AGE_MAX
@@ -39,6 +43,8 @@ impl TimedSample {
     }
 }
 
+/// The sampler of one user. It is replaced if `sees_cluster`, the permission Describe on the
+/// cluster, changes.
 struct Entry {
     caller: Caller,
     sees_cluster: bool,
@@ -57,11 +63,13 @@ pub(crate) struct Samples {
     entries: Mutex<Vec<Entry>>,
     /// The most groups that a sample has had.
     most_groups: AtomicUsize,
-    /// Where all users together would have too many groups, they take turns, and only the last sample is kept.
+    /// Held while a sample is taken if the samples of all users together would have too many
+    /// groups. Users then take turns, and only the latest sample is kept.
     turn: tokio::sync::Mutex<()>,
 }
 
 impl Samples {
+    /// Returns the user's last sample if it still serves `scope`, and takes a new one otherwise.
     pub(crate) async fn recent(
         &self,
         brokers: &Arc<Brokers>,
@@ -87,13 +95,16 @@ impl Samples {
         });
         self.most_groups
             .fetch_max(sample.sample.listed_groups.len(), Ordering::Relaxed);
-        // Only the broker behind the bootstrap address is checked for the newest metadata.
+        // Only the broker behind the bootstrap address is checked for the newest metadata, so a
+        // sampler that has moved to another broker is discarded.
         if matches!(brokers.role, Role::Controller(_)) && state.sampler.has_left_bootstrap() {
             self.forget(caller);
         }
         Ok(state.last.insert(sample).clone())
     }
 
+    /// If the samples of all users could exceed `groups_max` groups, waits for `turn`, drops the
+    /// cached samples, and returns the guard to hold while sampling.
     async fn make_room(&self, groups_max: usize) -> Option<tokio::sync::MutexGuard<'_, ()>> {
         if self.most_groups.load(Ordering::Relaxed) * self.entries.lock().len() <= groups_max {
             return None;
@@ -107,6 +118,8 @@ impl Samples {
         Some(turn)
     }
 
+    /// Finds or creates the entry of a user. Beyond `USERS_MAX`, the least recently used one is
+    /// dropped.
     fn state_of(
         &self,
         brokers: &Arc<Brokers>,
@@ -146,7 +159,7 @@ impl Samples {
         Ok(state)
     }
 
-    /// Lets the next list show a change that this user has made.
+    /// Drops the user's sample, so that the next list shows a change that this user has made.
     pub(crate) fn forget(&self, caller: &Caller) {
         self.entries.lock().retain(|it| it.caller != *caller);
     }

@@ -24,7 +24,8 @@ pub(crate) fn parse<'a, T: Deserialize<'a>>(body: &'a [u8]) -> Result<T, Failure
     })
 }
 
-/// A broker would end the connection at a longer string.
+/// Refuses a name that is too long for the Kafka protocol, at which a broker would close the
+/// connection.
 pub(crate) fn check_length(text: &str) -> Result<(), Failure> {
     if text.len() > STRING_BYTES_MAX {
         return Err(Failure::invalid(format_args!(
@@ -82,8 +83,9 @@ impl TryFrom<String> for Type {
     }
 }
 
-/// The text of an object that has fields, with a list as one more. As values, all its rows together would
-/// take ten times the memory.
+/// Serializes `object`, which must not be empty, with `rows` as an additional array called `name`.
+/// The rows are written one by one, because as `Value`s they would together take ten times the
+/// memory.
 pub(crate) fn with_list(
     object: &serde_json::Value,
     name: &str,

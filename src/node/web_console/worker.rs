@@ -17,7 +17,9 @@ use barnabas_os::tasks::Tasks;
 
 const LOGGER: &str = "barnabas::console";
 
+/// The most calls that run concurrently on the thread.
 const RUNNING_MAX: usize = 16;
+/// The most calls that wait for their turn. Further ones are refused.
 const WAITING_MAX: usize = 64;
 /// The time limit of a call. It leaves time to repeat requests while a broker fails.
 const CALL_TIMEOUT: Duration = Duration::from_secs(30);
@@ -43,7 +45,8 @@ impl Worker {
         Self(sender)
     }
 
-    /// Returns the answer as JSON.
+    /// Runs a call on the console's thread, and returns its JSON. The call is cancelled if this
+    /// future is dropped.
     pub(crate) async fn run(&self, call: JsonFuture<'static>) -> Result<String, Failure> {
         let (mut result, answer) = oneshot::channel();
         let job = async move {
@@ -73,6 +76,8 @@ impl Worker {
     }
 }
 
+/// The loop of the thread: runs the jobs, and calls `sweep` periodically while it has something
+/// left to free.
 async fn work(first: Job, mut jobs: mpsc::Receiver<Job>, sweep: Sweep) {
     let mut running = FuturesUnordered::from_iter([first]);
     let mut next_sweep = None;

@@ -41,7 +41,8 @@ impl NamedAcl {
     }
 
     fn parse(self) -> Result<Acl, Failure> {
-        /// The words of filters would let a deletion take more than the ACL that the user has seen.
+        /// Looks up `word` among the `named` values. ANY and MATCH are refused, since they would
+        /// make a deletion match more than the ACL that the user has seen.
         fn code<T: Copy>(named: &[(T, &str)], word: &str) -> Result<T, Failure> {
             let found = named
                 .iter()
@@ -145,7 +146,7 @@ pub(super) struct Named {
     name: String,
 }
 
-/// Sets it for both mechanisms, so that no former password remains.
+/// Sets the password for both SCRAM mechanisms, so that no former password remains.
 pub(super) async fn set_password(ctx: &Context, Password { name, password }: Password) -> Answer {
     if password.is_empty() {
         return Err(Failure::invalid("The password must not be empty."));
@@ -157,7 +158,8 @@ pub(super) async fn delete_user(ctx: &Context, Named { name }: Named) -> Answer 
     change_credentials(ctx, name, None).await
 }
 
-/// A request can change only one credential of a user.
+/// Sets the user's credential for each mechanism, or deletes it if `password` is `None`. A request
+/// can change only one credential of a user, so each mechanism takes its own.
 async fn change_credentials(ctx: &Context, user: String, password: Option<&str>) -> Answer {
     check_length(&user)?;
     let mut admin = ctx.writer(Attempts::Single).await?;

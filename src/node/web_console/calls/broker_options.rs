@@ -20,6 +20,7 @@ pub(super) struct Broker {
     id: i32,
 }
 
+/// The configuration resource of the broker `id`. Fails unless that broker is unfenced.
 fn running(ctx: &Context, id: i32) -> Result<Resource, Failure> {
     if !ctx.image().is_alive(NodeId(id)) {
         return Err(Failure::unavailable(format_args!(

@@ -17,6 +17,7 @@ use barnabas_config::listeners::HttpAddress;
 use barnabas_os::clock;
 use barnabas_security::acl::Resource;
 
+/// The most offline or under-replicated partitions that an answer lists.
 const TROUBLED_MAX: usize = 200;
 
 pub(super) async fn describe(ctx: &Context, _: Nothing) -> Answer {
@@ -34,7 +35,7 @@ pub(super) async fn describe(ctx: &Context, _: Nothing) -> Answer {
     Ok(answer)
 }
 
-/// Each broker knows the age of the backup.
+/// The age of the backup, which any broker can report; null if backups are off.
 async fn backup(ctx: &Context) -> Value {
     let config = ctx.node.options.startup_config();
     let broker = config
@@ -85,6 +86,7 @@ pub(super) fn describe_from_metadata(ctx: &Context, warning: String) -> Value {
     to_json(ctx, &sample, clock::wall_ms(), vec![warning])
 }
 
+/// The overview of the cluster. It counts only the topics and groups that the user may see.
 fn to_json(ctx: &Context, sample: &Sample, time: i64, warnings: Vec<String>) -> Value {
     let mut replicas = HashMap::<i32, usize>::new();
     let mut leaders = HashMap::<i32, usize>::new();
@@ -165,6 +167,7 @@ fn to_json(ctx: &Context, sample: &Sample, time: i64, warnings: Vec<String>) -> 
     })
 }
 
+/// The id, rack and state of a broker as JSON.
 pub(super) fn broker(sample: &Sample, id: i32) -> Value {
     let state = match sample.brokers.get(&id) {
         Some(BrokerState::Reachable) => "running",

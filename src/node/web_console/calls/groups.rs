@@ -67,7 +67,8 @@ fn visible_lag(ctx: &Context, sample: &Sample, sums: &LagSums<'_>, id: &str) -> 
     sums.total(sample.groups.get(id)?, &|it| ctx.sees(Resource::Topic(it)))
 }
 
-/// A lower bound has a key of its own, so that no view can take it for the whole lag.
+/// The row of a group in a list. A lag that is only a lower bound goes under `lagAtLeast`, so that
+/// no view can take it for the whole lag.
 fn summary(listed: &ListedGroup, lag: Option<LagSum>) -> Value {
     let mut row = json!({
         "id": listed.id,
@@ -83,6 +84,7 @@ fn summary(listed: &ListedGroup, lag: Option<LagSum>) -> Value {
     row
 }
 
+/// The offsets of the group `id` in the topics that exist and that the user may see.
 fn topics_of<'a>(
     ctx: &Context,
     sample: &'a Sample,
@@ -163,7 +165,8 @@ fn partitions(ctx: &Context, sample: &Sample, id: &str) -> Value {
     rows.into()
 }
 
-/// DescribeGroups returns the assignments of a classic group whole, also those of hidden topics.
+/// The members as JSON. DescribeGroups returns the whole assignment of a classic group, so the
+/// topics that the user may not see are removed here.
 fn shown_members(ctx: &Context, group: &Group) -> Value {
     let members = group.members.iter().map(|it| {
         let assignment = it.assignment.iter();

@@ -42,6 +42,7 @@ use crate::context::Context;
 use crate::failure::Failure;
 use crate::values::parse;
 
+/// Whether a call changes the cluster. A read-only console refuses those that do.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Effect {
     Reads,
@@ -51,16 +52,20 @@ pub(crate) enum Effect {
 /// The execution of a call, which returns the text of its answer.
 pub(crate) type JsonFuture<'a> = BoxFuture<'a, Result<String, Failure>>;
 
+/// One endpoint of the page, `POST /api/NAME`.
 pub(crate) struct Call {
     pub(crate) name: &'static str,
     pub(crate) effect: Effect,
-    /// The permissions, which Kafka's messages do not name.
+    /// The permissions that the call needs. They are added to an authorization error, since Kafka's
+    /// messages do not name them.
     pub(crate) needs: &'static str,
     pub(crate) execute: for<'a> fn(&'a Context, &'a [u8]) -> JsonFuture<'a>,
     /// The answer of a controller that reaches no broker, given the reason.
     pub(crate) without_brokers: Option<fn(&Context, String) -> Value>,
 }
 
+/// Generates `CALLS`. Each row has the name of a call, its `Effect`, its handler, the permissions
+/// that it needs, and optionally the function for `Call::without_brokers`.
 macro_rules! calls {
     ($($name:literal $effect:ident $handler:path, $needs:literal $(, $fallback:path)?;)*) => {
         pub(crate) static CALLS: &[Call] = &[$(Call {

@@ -1,5 +1,8 @@
 //! Reads the next matches of a search, in either direction. Each partition gets a share of the records,
 //! so that the page can merge them by time.
+//!
+//! The *cursor* holds the offsets that are left to read in each partition. A backward search reads
+//! *windows*: ranges of `span` offsets at the ends of the cursor.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::ops::Range;
@@ -15,10 +18,12 @@ use barnabas_record_text::filter::Filter;
 const SLICE: Duration = Duration::from_millis(300);
 /// A window that takes longer is given up, and tried again in a smaller size.
 const WINDOW_TIME: Duration = Duration::from_secs(3);
+/// The most partitions whose windows are read in one step.
 const WINDOWS_MAX: usize = 100;
 /// A call returns after the record with which its records reach this size.
 const RESPONSE_BYTES: usize = 1 << 20;
 
+/// The matches of one call, at most `limit`, and the cursor from which the next call continues.
 pub(super) struct Page {
     pub(super) cursor: Cursor,
     pub(super) limit: usize,
@@ -32,10 +37,12 @@ pub(super) struct Page {
 struct Last {
     records: VecDeque<ShownRecord>,
     bytes: usize,
+    /// Whether earlier matches of the window were dropped to stay within its share.
     has_earlier: bool,
 }
 
 impl Page {
+    /// Collects matches from the start of the cursor, until the page is full or `SLICE` has passed.
     pub(super) async fn read_forward(
         &mut self,
         reader: &mut Reader<'_>,
@@ -81,6 +88,8 @@ impl Page {
             let began = clock::now();
             let before = self.cursor.clone();
             let is_full = self.read_windows(reader, filter, span).await?;
+            // The span adapts so that a step takes about one `SLICE`: it shrinks after a slow or
+            // overfull window, and grows after a quick one.
             span = match clock::now() - began {
                 time if time >= WINDOW_TIME => (span / 8).max(1),
                 time if time > 2 * SLICE || is_full => span / 2 + 1,
@@ -93,7 +102,8 @@ impl Page {
         }
     }
 
-    /// Returns whether a window had more matches than its share.
+    /// Reads one window of each partition, keeps its last matches, and moves the end of the cursor
+    /// back. Returns whether a window had more matches than its share.
     async fn read_windows(
         &mut self,
         reader: &mut Reader<'_>,
@@ -138,7 +148,8 @@ impl Page {
             .read(&mut left, filter, clock::now() + WINDOW_TIME, keep)
             .await?;
         let is_full = kept.values().any(|it| it.has_earlier);
-        // The unread rest of a window would have the newer records.
+        // Only windows that were read to their end count, because the unread rest of a window has
+        // its newest records.
         for (index, range) in &mut self.cursor {
             if left.get(index).is_some_and(Range::is_empty) {
                 let last = kept.remove(index).unwrap_or_default();

@@ -24,7 +24,7 @@ pub(super) struct NewRecord {
     partition: Option<i32>,
     key: Option<Base64>,
     value: Option<Base64>,
-    /// Without these, the bytes are written as they are.
+    /// How to encode the key, and below the value. With `None`, the bytes are written as they are.
     key_as: Option<Encoding>,
     value_as: Option<Encoding>,
     #[serde(default)]
@@ -69,6 +69,7 @@ async fn encoder(ctx: &Context, encoding: Encoding) -> Result<Encoder, Failure> 
         .ok_or_else(|| Failure::invalid(format_args!("The registry has no {choice}.")))
 }
 
+/// Replaces the typed key and value of `record` by their encodings, where one is chosen.
 async fn encode(ctx: &Context, record: &mut NewRecord) -> Result<(), Failure> {
     for (side, data, encoding) in [
         (Side::Key, &mut record.key, record.key_as.take()),
@@ -78,6 +79,7 @@ async fn encode(ctx: &Context, record: &mut NewRecord) -> Result<(), Failure> {
             let encoded = encoder(ctx, encoding).await?.encode(data);
             *data = encoded
                 .map_err(|why| Failure::invalid(format_args!("The {} {why}.", side.name())))?;
+            // Readers prefer a header that names a schema to the id in the data, so it must go.
             record.headers.retain(|it| it.name != side.header());
         }
     }

@@ -21,6 +21,7 @@ pub(super) async fn describe(ctx: &Context, warnings: &mut Vec<String>) -> Value
     }
 }
 
+/// The voters without their states, for when the quorum cannot be described.
 pub(super) fn unknown_voters(ctx: &Context) -> Value {
     let voters = ctx.node.quorum.voters().into_iter();
     voters

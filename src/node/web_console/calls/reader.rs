@@ -28,14 +28,16 @@ const LIMITS: FetchLimits = FetchLimits {
     partition_bytes: 1 << 20,
     wait_ms: 300,
 };
+/// The least fetch size of a partition when many share one response.
 const PARTITION_BYTES_MIN: i32 = 32 << 10;
 const EMPTY_FETCH_PAUSE: Duration = Duration::from_millis(50);
-/// A longer fetch has mostly waited.
+/// The longest pause after a fetch. A fetch that took longer has mostly waited, and not worked.
 const PAUSE_MAX: Duration = Duration::from_millis(300);
 const WARNINGS_MAX: usize = 5;
 
 /// The offsets that are left to read in each partition.
 pub(super) type Cursor = BTreeMap<i32, Range<i64>>;
+/// Receives each matching record of a search.
 pub(super) type Sink<'a> = &'a mut (dyn FnMut(&Found<'_>) -> Wants + Send);
 
 /// What a sink wants after a record.
@@ -46,10 +48,11 @@ pub(super) enum Wants {
     Nothing,
 }
 
+/// Reads one topic for the duration of one call of the page.
 pub(super) struct Reader<'a> {
     ctx: &'a Context,
     pub(super) decoder: Decoder,
-    /// The first and the last timestamp that the last read has met in each partition.
+    /// The first and the last timestamp that the last read has seen in each partition.
     pub(super) times: BTreeMap<i32, [i64; 2]>,
     /// The partitions of which the sink has enough.
     satisfied: BTreeSet<i32>,
@@ -93,7 +96,7 @@ impl<'a> Reader<'a> {
         })
     }
 
-    /// One partition, or all.
+    /// The index of `partition` if it exists, or all indexes for `None`.
     pub(super) fn select(&self, partition: Option<i32>) -> Result<Vec<i32>, Failure> {
         match partition {
             None => Ok(self.leaders.keys().copied().collect()),
@@ -154,7 +157,8 @@ impl<'a> Reader<'a> {
                 let goes_on = self
                     .fetch((leader, &partitions), cursor, (filter, deadline), sink)
                     .await?;
-                // The pause leaves half of the time to the clients of the broker.
+                // All searches pause for as long as this fetch took, which leaves at least half of
+                // the broker's time to its clients.
                 *self.ctx.shared.paused_until.lock() =
                     clock::now() + PAUSE_MAX.min(clock::now() - began);
                 if !goes_on || clock::now() >= deadline {
@@ -168,7 +172,8 @@ impl<'a> Reader<'a> {
         }
     }
 
-    /// Returns whether the sink wants more, and the time is not up.
+    /// Fetches once from one leader, passes the matches to `sink`, and advances `cursor`. Returns
+    /// whether the sink wants more and there is time left.
     async fn fetch(
         &mut self,
         (leader, partitions): (Target, &[Partition]),
@@ -220,8 +225,9 @@ impl<'a> Reader<'a> {
         Ok(true)
     }
 
-    /// Only `read_committed` names the aborted transactions, and it ends before the open ones. So it
-    /// takes a second request where the first has met a transaction that has ended.
+    /// Fetches with `read_uncommitted`, so that open transactions are shown too. Only
+    /// `read_committed` lists the aborted transactions, so partitions whose response has an ended
+    /// transaction are fetched again with that.
     async fn fetch_with_transactions(
         &mut self,
         leader: Target,
@@ -239,7 +245,8 @@ impl<'a> Reader<'a> {
         fetched.retain(|_, it| !it.as_ref().is_ok_and(Fetched::has_ended_transactions));
         offsets.retain(|it| !fetched.contains_key(&it.0));
         if !offsets.is_empty() {
-            // The first response must not hold memory for which the second would wait.
+            // Copying the batches releases the first response, whose memory the second might
+            // otherwise wait for.
             for it in fetched.values_mut().flatten() {
                 it.batches = it.batches.to_vec().into();
             }
@@ -252,7 +259,8 @@ impl<'a> Reader<'a> {
         Ok(fetched)
     }
 
-    /// Fails with the schemas that the next record needs.
+    /// Searches the fetched batches of one partition, and advances `range`. An error lists the
+    /// schemas that must be loaded before the search can continue.
     fn search(
         &mut self,
         (partition, fetched): (i32, &Fetched),
@@ -298,7 +306,7 @@ impl<'a> Reader<'a> {
     async fn load_schemas(&mut self, ids: &[SchemaId]) {
         let ctx = self.ctx;
         match (ctx.registry().await, &mut self.decoder.schemas) {
-            // Each record shows the error.
+            // A failure is stored with the schema, and shown at each record that needs it.
             (Some(node), Some(schemas)) => {
                 drop(schemas.load(ids, &|it| get_schema(ctx, node, it)).await)
             }
@@ -306,6 +314,8 @@ impl<'a> Reader<'a> {
         }
     }
 
+    /// After OFFSET_OUT_OF_RANGE, moves `range` to the log start offset, or ends it if the log has
+    /// become shorter. Records the loss.
     async fn skip_deleted(&mut self, index: i32, range: &mut Range<i64>) -> Result<(), Failure> {
         if let Some(start) = self.offsets(&[index], EARLIEST).await?.remove(&index) {
             self.lose(format!(
@@ -330,7 +340,8 @@ impl<'a> Reader<'a> {
             .collect()
     }
 
-    /// The leaders are in the order of their first partitions.
+    /// Groups partitions by leader, in the order of each leader's first partition. A partition
+    /// without a leader causes a warning.
     fn by_leader(&mut self, indexes: &[i32]) -> Vec<(Target, Vec<Partition>)> {
         let mut groups: Vec<(Target, Vec<Partition>)> = Vec::new();
         for index in indexes {
@@ -353,7 +364,8 @@ impl<'a> Reader<'a> {
         groups
     }
 
-    /// A leader that does not respond is not asked again in this call.
+    /// Returns a leader's results, or none and a warning if it is unreachable. Such a leader is not
+    /// asked again in this call.
     fn reached<T>(
         &mut self,
         partitions: &[Partition],
@@ -370,6 +382,8 @@ impl<'a> Reader<'a> {
         }
     }
 
+    /// Skips a partition for the rest of this call, with a warning. A missing permission fails the
+    /// call.
     fn refused(&mut self, index: i32, refusal: Refusal) -> Result<(), Failure> {
         if refusal.code == ErrorCode::TopicAuthorizationFailed {
             return Err(refusal.into());

@@ -1,4 +1,5 @@
-//! Reads records: the newest ones, or those that follow a cursor. The page keeps the cursor.
+//! Reads records: the newest ones, or those that follow a cursor. A *cursor* is the range of
+//! offsets that is left to read in each partition. The browser keeps it between calls.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -19,6 +20,7 @@ use barnabas_record_text::filter::{Filter, Needle, WantedField};
 use barnabas_record_text::scalar::Scalar;
 use barnabas_schemas::schema::Purpose;
 
+/// The time limit of the call `newest`.
 const NEWEST_TIME: Duration = Duration::from_secs(3);
 const NEWEST_MAX: usize = 200;
 const RECORDS_MAX: usize = 500;
@@ -50,8 +52,9 @@ pub(super) struct Newest {
     types: Types,
 }
 
-/// The timestamps decide between partitions. Markers and compaction leave offsets without a record,
-/// so the window at the end of a partition grows until it has enough.
+/// Returns the newest `limit` records, and a cursor at the ends of the logs. Records of different
+/// partitions are ordered by timestamp. Markers and compaction leave offsets without a record, so
+/// the window at the end of a partition grows until it has enough.
 pub(super) async fn newest(ctx: &Context, call: Newest) -> Answer {
     let limit = checked_limit(call.limit, NEWEST_MAX)?;
     let _turn = ctx.shared.readers.acquire().await;
@@ -172,8 +175,10 @@ pub(super) struct Read {
     follow: bool,
     /// The only partition to follow. Otherwise those that the cursor lacks are added.
     partition: Option<i32>,
+    /// Whether records are returned in full, and not only their beginning.
     #[serde(default)]
     whole: bool,
+    /// Whether records are decoded for editing, and not for reading.
     #[serde(default)]
     editable: bool,
     #[serde(default)]
@@ -182,6 +187,7 @@ pub(super) struct Read {
     span: Option<u32>,
 }
 
+/// One partition of a cursor: the offsets from `next` up to `end`.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 struct Unread {
@@ -190,6 +196,7 @@ struct Unread {
     end: Exact,
 }
 
+/// The conditions of a search as the page sends them. `Filter` describes each.
 #[derive(Default, Deserialize)]
 #[serde(deny_unknown_fields, rename_all = "camelCase")]
 struct Conditions {
@@ -203,6 +210,7 @@ struct Conditions {
     until: Option<Exact>,
 }
 
+/// Returns the next matches of a search, and the cursor for the following call.
 pub(super) async fn read(ctx: &Context, call: Read) -> Answer {
     let limit = checked_limit(call.limit, RECORDS_MAX)?;
     let _turn = ctx.shared.readers.acquire().await;
@@ -295,7 +303,8 @@ fn checked_limit(limit: usize, most: usize) -> Result<usize, Failure> {
     }
 }
 
-/// Leaves out the partitions whose offsets cannot be read, for which the reader has a warning.
+/// A cursor over all offsets of these partitions. It leaves out the partitions whose offsets cannot
+/// be read, for which the reader has a warning.
 async fn whole_logs(reader: &mut Reader<'_>, indexes: &[i32]) -> Result<Cursor, Failure> {
     let starts = reader.offsets(indexes, EARLIEST).await?;
     let mut cursor = Cursor::new();

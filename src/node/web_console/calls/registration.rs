@@ -19,7 +19,8 @@ pub(super) struct Draft {
     schema: String,
     #[serde(default)]
     references: Vec<Reference>,
-    /// The latest version at the time of the check.
+    /// The latest version at the time of the check. The registration is refused if it has changed
+    /// since.
     after: Option<i64>,
 }
 
@@ -45,7 +46,8 @@ impl Draft {
     }
 }
 
-/// Returns null for what the registry does not have.
+/// Sends a request to the registry, and parses the response. Returns null for what the registry
+/// does not have.
 async fn call(ctx: &Context, registry: NodeId, request: Task) -> Answer {
     let text = ask(ctx, registry, request).await?;
     text.map_or(Ok(Value::Null), |it| {
@@ -53,6 +55,7 @@ async fn call(ctx: &Context, registry: NodeId, request: Task) -> Answer {
     })
 }
 
+/// Previews a registration: the latest and the new text, and whether they are compatible.
 pub(super) async fn check(ctx: &Context, draft: Draft) -> Answer {
     let registry = find_registry(ctx).await?;
     let path = draft.path()?;
@@ -65,7 +68,8 @@ pub(super) async fn check(ctx: &Context, draft: Draft) -> Answer {
     .await?;
     let existing = post(format!("{path}?exact=true")).await?;
     let verdict = post(format!("/compatibility{path}/versions?verbose=true")).await?;
-    // In the layout of the stored text, only real changes differ.
+    // The draft is printed in the layout that the registry stores, so that the page's diff shows
+    // only real changes.
     let root = Json::parse(&draft.body()).map_err(Failure::invalid)?;
     let parsed = with_references(root, &|it| get_schema(ctx, registry, it)).await;
     let parsed = parsed.map_err(Failure::invalid)?.transpose();

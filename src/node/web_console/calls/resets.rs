@@ -16,6 +16,7 @@ use barnabas_admin::{Admin, Attempts, Partition};
 use barnabas_client::{EARLIEST, LATEST};
 use barnabas_security::acl::Resource;
 
+/// The reset that the user asks for. `value` is the offset, time or distance that `to` needs.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(super) struct Wish {
@@ -38,6 +39,7 @@ enum To {
     Shift,
 }
 
+/// The planned reset of one partition. It is executed only if the group is still at `from`.
 #[derive(Deserialize, Serialize)]
 #[serde(deny_unknown_fields)]
 struct Change {

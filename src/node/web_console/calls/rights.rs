@@ -18,8 +18,9 @@ use barnabas_security::principal::Principal;
 use barnabas_security::session::Caller;
 use barnabas_security::subjects::SUBJECT_PREFIX;
 
-/// Makes a name of a prefix that no longer pattern matches.
+/// Appended to a prefix to form an example name, which matches that prefix but no longer pattern.
 const REST: char = '\0';
+/// The operations that apply to a subject of the schema registry.
 const OF_SUBJECTS: [Operation; 4] = [
     Operation::Describe,
     Operation::Write,
@@ -27,6 +28,8 @@ const OF_SUBJECTS: [Operation; 4] = [
     Operation::AlterConfigs,
 ];
 
+/// The names of the operations that are allowed on a resource. The ACLs of a subject are topic ACLs
+/// whose names begin with `SUBJECT_PREFIX`.
 fn allowed(permissions: &Permissions, kind: ResourceType, name: &str) -> Vec<String> {
     let resource = match kind {
         ResourceType::TOPIC => Resource::Topic(name),
@@ -105,7 +108,9 @@ pub(super) struct User {
     host: Option<String>,
 }
 
-/// Lists the patterns of the user's ACLs, and the others where they make a difference.
+/// Lists what a user may do on each resource pattern of that user's ACLs. With
+/// `allow.everyone.if.no.acl.found`, the ACLs of others restrict the user too, so their patterns
+/// are listed as well.
 pub(super) async fn of_user(ctx: &Context, user: User) -> Result<String, Failure> {
     // The result reveals the ACLs, so it needs the permission that DescribeAcls needs: to describe
     // the cluster.
@@ -116,6 +121,7 @@ pub(super) async fn of_user(ctx: &Context, user: User) -> Result<String, Failure
         .principal
         .split_once(':')
         .ok_or_else(|| Failure::invalid("A principal has the form User:NAME."))?;
+    // No client has the broadcast address, so only the ACLs for all hosts match it.
     let host = user
         .host
         .map_or(Ok(IpAddr::V4(Ipv4Addr::BROADCAST)), |it| it.parse());

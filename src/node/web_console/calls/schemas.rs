@@ -16,7 +16,7 @@ use barnabas_record_text::lookup::Found;
 use barnabas_schemas::json::Json;
 use barnabas_schemas::protobuf::Protobuf;
 
-/// The schemas that one call has in memory.
+/// The most schemas that one call keeps in memory.
 pub(super) const SCHEMAS_MAX: usize = 50;
 
 pub(super) async fn find_registry(ctx: &Context) -> Result<NodeId, Failure> {
@@ -26,7 +26,8 @@ pub(super) async fn find_registry(ctx: &Context) -> Result<NodeId, Failure> {
         .ok_or_else(|| Failure::invalid(message))
 }
 
-/// Returns `None` for what the registry does not have.
+/// Sends a request to the schema registry of the broker `registry`, and returns the body of its
+/// response; `None` for a 404.
 pub(super) async fn ask(
     ctx: &Context,
     registry: NodeId,
@@ -39,6 +40,7 @@ pub(super) async fn ask(
              If this lasts, check that broker and the leader of the topic with the schemas."
         ))
     })?;
+    // The broker's answer is the HTTP status in two bytes, followed by the body.
     let status = response.try_get_u16().unwrap_or(500);
     let text = String::from_utf8_lossy(&response);
     match status {
@@ -131,6 +133,7 @@ pub(super) async fn for_producer(ctx: &Context, Named { name }: Named) -> Answer
     Ok(json!({"schema": schema}))
 }
 
+/// Requests the path `target` of the registry, in the form that the schema lookups need.
 pub(super) fn get_schema(
     ctx: &Context,
     registry: NodeId,

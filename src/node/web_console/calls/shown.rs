@@ -72,6 +72,7 @@ impl Extent {
     }
 }
 
+/// A copy of a record, cut to an `Extent`, that outlives its batch.
 pub(super) struct ShownRecord {
     partition: i32,
     pub(super) offset: i64,
@@ -79,10 +80,12 @@ pub(super) struct ShownRecord {
     key: Option<Data>,
     value: Option<Data>,
     headers: Vec<(Data, Option<Data>)>,
+    /// Whether headers were left out, or have a name that JSON cannot represent.
     lacks_headers: bool,
     transaction: Option<Transaction>,
 }
 
+/// A key, a value, or a part of a header. `size` is its stored size, before any cut.
 struct Data {
     size: usize,
     /// The first bytes, or all.
@@ -107,7 +110,8 @@ impl Data {
         self.bytes.len() < self.size || self.is_text_cut
     }
 
-    /// The text is made of all bytes, and cut afterwards.
+    /// Adds the decoded text and its encoding. The text was decoded from all bytes, and is cut
+    /// here.
     fn with(mut self, meaning: &Meaning, text_bytes_max: usize) -> Self {
         let (encoding, schema) = match meaning {
             Meaning::Stored => return self,
@@ -168,7 +172,7 @@ impl ShownRecord {
         let headers = stored.by_ref().take(extent.headers());
         let headers =
             Vec::from_iter(headers.map(|(name, value)| (copy(name), value.map(&mut copy))));
-        // JSON has no other names than those in UTF-8.
+        // Header names are sent as JSON strings, so one that is not UTF-8 arrives altered.
         let has_binary_name = headers
             .iter()
             .any(|it| str::from_utf8(&it.0.bytes).is_err());
@@ -220,6 +224,7 @@ impl ShownRecord {
     }
 }
 
+/// Turns a clause into a sentence, with a capital letter and a period.
 fn sentence(clause: &str) -> String {
     let mut letters = clause.trim_end_matches('.').chars();
     let first = letters.next().map(|it| it.to_ascii_uppercase());

@@ -72,6 +72,7 @@ struct End {
     end: Exact,
 }
 
+/// Deletes the records below the `ends` that the user has seen.
 pub(super) async fn empty(ctx: &Context, Emptying { name, id, ends }: Emptying) -> Answer {
     // For DeleteRecords, -1 stands for all records.
     if ends.is_empty() || ends.iter().any(|it| it.end.0 < 0) {
@@ -124,6 +125,8 @@ pub(super) async fn grow(ctx: &Context, Growth { name, id, total }: Growth) -> A
     )
 }
 
+/// Returns the id of the topic `name`. Fails if it is not the one that the page has `shown`, which
+/// means that the topic was deleted and created again.
 async fn check_id(admin: &mut Admin, name: &str, shown: &str) -> Result<Uuid, Failure> {
     let id = Uuid::from(describe_topic(admin, name).await?.id);
     if id.to_string() == shown {
@@ -133,6 +136,7 @@ async fn check_id(admin: &mut Admin, name: &str, shown: &str) -> Result<Uuid, Fa
     }
 }
 
+/// An empty answer if all outcomes are successes, and otherwise the first refusal.
 pub(super) fn done(outcomes: Vec<Outcome>) -> Answer {
     outcomes.into_iter().collect::<Outcome>()?;
     Ok(json!({}))

@@ -22,12 +22,13 @@ use barnabas_security::session::Caller;
 const TIMEOUT: Duration = Duration::from_secs(3);
 const ID_BYTES_MAX: usize = 64;
 
+/// The user of a session, as the broker that has the session reports it to another node.
 #[derive(Deserialize, Serialize)]
 struct User {
     kind: String,
     name: String,
     has_token: bool,
-    /// The listener whose logins have admitted the user.
+    /// The Kafka listener whose settings authenticated the user. Both nodes must use the same one.
     listener: String,
 }
 
@@ -59,12 +60,14 @@ pub(super) struct OtherSession<'a> {
 }
 
 impl<'a> OtherSession<'a> {
+    /// Returns `None` unless `id` begins with the id of another node, as in `3.abc`.
     pub(super) fn new(console: &'a Console, id: &'a str) -> Option<Self> {
         let node = NodeId(id.split_once('.')?.0.parse().ok()?);
         let is_other = node != console.shared.brokers.node().ok()?.node_id;
         (is_other && id.len() <= ID_BYTES_MAX).then_some(Self { console, node, id })
     }
 
+    /// Asks the session's node for its user.
     pub(super) async fn check(&self) -> Result<Principal, Failure> {
         let answer = self.ask(Task::Session(self.id.to_owned())).await?;
         let user: User =
@@ -98,7 +101,8 @@ impl<'a> OtherSession<'a> {
             self.console.shared.brokers.ask(self.node, &nobody, task),
         )
         .await;
-        // A logout would discard what the user is typing.
+        // A timeout is not reported as a missing login, because the page would log out and discard
+        // what the user is typing.
         let answer = answer.map_err(|_| {
             Failure::unavailable("The broker that has the session does not respond.")
         })?;

@@ -1,4 +1,7 @@
 //! Admits the requests to the port of the console, and makes their responses.
+//!
+//! A *call* is a `POST /api/NAME` of the page. The *controls* are the routes of `barnabas dev` that
+//! act on its cluster, for example to start a broker.
 
 use std::collections::BTreeSet;
 use std::io;
@@ -38,11 +41,13 @@ use barnabas_security::session::Caller;
 const LOGGER: &str = "barnabas::console";
 
 const CONNECTIONS_MAX: usize = 128;
-/// A record of Kafka's default limit fits in Base64. It is read only after the login.
+/// The largest body of a call. A record of Kafka's default size limit fits in Base64. The body is
+/// read only after the login has been checked.
 const CALL_BYTES_MAX: usize = 2 << 20;
 const LOGIN_BYTES_MAX: usize = 32 << 10;
 const JSON: &str = "application/json";
 
+/// The security headers of every response.
 const HEADERS: [(&str, &str); 6] = [
     (
         "content-security-policy",
@@ -59,6 +64,7 @@ const HEADERS: [(&str, &str); 6] = [
 /// Returns the console of a broker that runs. Under `barnabas dev` it changes, and may be missing.
 pub type ConsoleSource = Box<dyn Fn() -> Option<Arc<Console>> + Send + Sync>;
 
+/// The HTTP side of a console: its settings, its sessions, and the console that executes calls.
 pub struct ConsolePort {
     settings: PortSettings,
     source: ConsoleSource,
@@ -121,6 +127,7 @@ impl ConsolePort {
         router
     }
 
+    /// Serves a file of the page, one of the calls about sessions, or a call of `CALLS`.
     async fn respond(&self, head: &Parts, body: Body) -> Result<Response, Failure> {
         let not_found = || {
             Failure::new(
@@ -166,7 +173,8 @@ impl ConsolePort {
         Ok(response(JSON, self.unsent.admit(answer)?.into()))
     }
 
-    /// A proxy may keep the base path, remove it, or replace it with a second slash.
+    /// Removes `console.base.path` from a path. A proxy may keep the base path, remove it, or
+    /// replace it with a second slash.
     fn own_path<'a>(&self, path: &'a str) -> &'a str {
         let rest = path
             .strip_prefix(&self.settings.base_path)
@@ -177,6 +185,7 @@ impl ConsolePort {
             .unwrap_or(path)
     }
 
+    /// Refuses a request with an unknown `Host`, or from a web page that `pages` excludes.
     fn check_page(&self, head: &Parts, pages: Pages) -> Result<(), Failure> {
         self.settings.guard.check(head, pages).map_err(|header| {
             let message = match header {
@@ -193,6 +202,8 @@ impl ConsolePort {
         })
     }
 
+    /// Refuses a call unless it comes from the console's own page, is JSON, and the port may be
+    /// used.
     fn check_call(&self, head: &Parts) -> Result<(), Failure> {
         self.check_page(head, Pages::Own)?;
         let content_type = head.headers.get(header::CONTENT_TYPE);
@@ -239,7 +250,8 @@ impl ConsolePort {
         }
     }
 
-    /// Under `barnabas dev`, one port has the sessions of all nodes.
+    /// The session `id` if another node has opened it. Never under `barnabas dev`, where one port
+    /// has the sessions of all nodes.
     fn other_session<'a>(
         &self,
         console: Option<&'a Console>,
@@ -253,6 +265,8 @@ impl ConsolePort {
         (self.source)().ok_or_else(none)
     }
 
+    /// Identifies the user of a request: by certificate, by session, or as ANONYMOUS if no login is
+    /// needed. `console` is `None` while no broker of `barnabas dev` runs.
     async fn caller(&self, head: &Parts, console: Option<&Console>) -> Result<Caller, Failure> {
         let peer = peer(head);
         let logins = console.map(|it| &it.logins);
@@ -279,6 +293,7 @@ impl ConsolePort {
         Ok(Caller { principal, host })
     }
 
+    /// Answers the call `session`: who is logged in, how to log in, and what this console offers.
     async fn describe_session(&self, head: &Parts) -> Answer {
         let console = (self.source)();
         let (caller, refusal) = match self.caller(head, console.as_deref()).await {
@@ -342,7 +357,8 @@ impl ConsolePort {
         Ok(json!({"session": id}))
     }
 
-    /// The page shows the other failures to its user, and the broker logs what it refuses itself.
+    /// Builds the response for a failure. Those with the status 200 or 404 are not logged: the page
+    /// shows them to its user, and a broker logs its own refusals.
     fn refuse(&self, head: &Parts, failure: &Failure) -> Response {
         if !matches!(failure.status, 200 | 404)
             && let Some(line) = self.log_limit.admit()
@@ -383,6 +399,7 @@ async fn handle_control(
     })
 }
 
+/// Whether a user may use the controls, which needs Alter on the cluster.
 fn may_control(console: &Console, caller: Caller) -> Result<bool, Failure> {
     Ok(console
         .context(caller)?
@@ -396,7 +413,8 @@ fn peer(head: &Parts) -> &Peer {
         .expect("the server adds the peer to each request")
 }
 
-/// The page leaves `Authorization` to a proxy with a login of its own. Earlier pages have used that.
+/// The session id of a request; empty without one. The page sends it in its own header, since a
+/// proxy with a login may need `Authorization`. Pages of earlier releases send it there.
 fn session_id(head: &Parts) -> &str {
     let text = |name: &str| head.headers.get(name)?.to_str().ok();
     text(SESSION_HEADER)
@@ -422,6 +440,7 @@ fn response(content_type: &'static str, body: Body) -> Response {
     response
 }
 
+/// Adds the security headers to a response.
 fn protect(mut response: Response) -> Response {
     for (name, value) in HEADERS {
         response.headers_mut().insert(

@@ -17,10 +17,12 @@ use barnabas_os::{clock, random};
 use barnabas_security::principal::Principal;
 
 pub(super) const NO_SESSION: &str = "there is no session";
+/// How long the credentials of a session count as valid before they are checked again.
 const CHECK_INTERVAL: Duration = Duration::from_secs(10);
+/// A session ends after this time without a call.
 const UNUSED_MAX: Duration = Duration::from_secs(8 * 3600);
 const SESSIONS_MAX: usize = 1000;
-/// One user cannot push out the sessions of others.
+/// The most sessions of one user, so that one user cannot push out the sessions of others.
 const OF_ONE_USER_MAX: usize = 20;
 
 /// What a user has logged in with, and from where.
@@ -49,6 +51,8 @@ impl Sessions {
             .filter(|it| it.principal == principal)
             .count();
         if own >= OF_ONE_USER_MAX || sessions.len() >= SESSIONS_MAX {
+            // The user's own least recently used session makes room. Only a user without any
+            // displaces that of another.
             let candidates = sessions
                 .iter()
                 .filter(|it| own == 0 || it.1.principal == principal);
@@ -102,13 +106,15 @@ impl Sessions {
         ))
     }
 
+    /// Records that the credentials of a session have just passed a check.
     fn confirm(&self, id: &str) {
         if let Some(session) = self.0.lock().get_mut(id) {
             session.checked = clock::now();
         }
     }
 
-    /// Keeps a decision about the controls if there is one, and returns the last one.
+    /// Stores `decision`, if given, on whether the session may use the controls of `barnabas dev`.
+    /// Returns the latest stored one.
     pub(super) fn may_control(&self, id: &str, decision: Option<bool>) -> bool {
         self.0.lock().get_mut(id).is_some_and(|session| {
             session.may_control = decision.unwrap_or(session.may_control);

@@ -7,7 +7,8 @@ use barnabas_config::{BrokerConfig, ConfigError, ErrorKind};
 use barnabas_http::{Guard, host_of_url, parse_host};
 
 const LOGGER: &str = "barnabas::console";
-/// The port has these paths itself.
+/// The first path segments that the port uses itself, and that `console.base.path` cannot begin
+/// with.
 const RESERVED: [&str; 5] = ["api", "page", "test", "livez", "readyz"];
 
 pub struct PortSettings {
@@ -18,6 +19,7 @@ pub struct PortSettings {
     pub(super) has_controls: bool,
     pub(super) is_read_only: bool,
     pub(super) needs_login: bool,
+    /// Whether all calls are refused, because other machines could reach the port without a login.
     is_closed: bool,
 }
 
@@ -56,7 +58,8 @@ impl PortSettings {
         })
     }
 
-    /// Fails with the way out if the port would open the cluster to other machines.
+    /// Fails if the port would open the cluster to other machines without a login. The error says
+    /// how to correct that.
     pub fn check_open(&self) -> Result<(), &'static str> {
         if self.is_closed {
             Err(

@@ -9,11 +9,14 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use crate::failure::Failure;
 
 const BYTES_MAX: u32 = 32 << 20;
-/// The answers to changes are smaller, so none of them is lost.
+/// Responses up to this size are never refused. The answers to changes are smaller, so the result
+/// of a change is never lost.
 const UNCOUNTED_BYTES: usize = 64 << 10;
 
+/// One permit for each byte that unsent responses may take.
 pub(super) struct Unsent(Arc<Semaphore>);
 
+/// A response that holds its permits until it is dropped, after its last byte is sent.
 struct Counted {
     text: String,
     _permit: OwnedSemaphorePermit,
@@ -30,6 +33,7 @@ impl Unsent {
         Self(Arc::new(Semaphore::new(BYTES_MAX as usize)))
     }
 
+    /// Makes a response body that counts against the limit. Fails if the limit is reached.
     pub(super) fn admit(&self, mut text: String) -> Result<Bytes, Failure> {
         if text.len() <= UNCOUNTED_BYTES {
             return Ok(text.into());
