@@ -1,4 +1,8 @@
 //! The options of a node at its start, from the file, the environment and the command line.
+//!
+//! A *setting* is the value of one option together with its origin. Later settings replace earlier
+//! ones. "Bitnami's variables" are the environment variables of Bitnami's Kafka image, which a node
+//! accepts too.
 
 use std::collections::BTreeMap;
 use std::ffi::OsString;
@@ -126,8 +130,10 @@ pub fn parse_settings(
         (config, _) = BrokerConfig::from_properties(&pairs).map_err(explain)?;
         config.bitnami_variables = foreign::bitnami_variables(settings);
     }
-    // A refusal would stop the many public files for test brokers that have such an option, which
-    // Kafka ignores. Keeping the records is harmless for those, and saves them on all other nodes.
+    // The settings may have a topic's option, such as `retention.ms`, where the broker's was meant.
+    // Kafka ignores it, and many published files for test brokers have one, so it cannot be
+    // refused. Keeping the records for longer is harmless on those, and saves them on all other
+    // nodes.
     if let Some(asked) = config.retention_asked_by_topic_option() {
         let cause = &asked.cause.written;
         for (name, value) in asked.options {
@@ -147,8 +153,8 @@ pub fn parse_settings(
     Ok((config, warnings))
 }
 
-/// Applications find their registry through `KAFKA_SCHEMA_REGISTRY_ADDRESS=http://...`, and a node may
-/// share their variables.
+/// Removes a registry or console address that is a URL. Applications find their registry through
+/// `KAFKA_SCHEMA_REGISTRY_ADDRESS=http://...`, and a node may share their variables.
 fn ignore_urls_of_clients(settings: &mut Vec<Setting>) {
     let is_url = |it: &mut Setting| {
         ["schema.registry.address", "console.address"].contains(&it.name.as_str())
@@ -161,15 +167,16 @@ fn ignore_urls_of_clients(settings: &mut Vec<Setting>) {
     }
 }
 
-/// `barnabas check` skips this step, and so reports these values like all invalid ones.
+/// Removes and logs the invalid values that a node can start without. `barnabas check` skips this
+/// step, and so reports these values like all invalid ones.
 fn ignore_invalid_values(settings: &mut Vec<Setting>) {
     for mistake in invalid_values::remove_ignorable(settings) {
         error!("an option is ignored: {mistake}");
     }
 }
 
-/// Earlier releases ignored Bitnami's variables. The directories that these replace stay in use if
-/// only they have data.
+/// Earlier releases ignored Bitnami's variables. So if a variable names a data directory that is
+/// not formatted, and the directory that it replaces is, the variable is ignored.
 fn keep_replaced_directories(settings: &mut Vec<Setting>, has_file: bool) {
     let Some(replacement) = settings.iter().find(|it| is_replacement(it)) else {
         return;

@@ -40,7 +40,8 @@ impl Shortcuts {
         load_completed_config(start, |all| self.add_to(start, all))
     }
 
-    /// A file brings Kafka's defaults, which surprise a user who has started without one before.
+    /// Warns that with a configuration file Kafka's defaults apply: all interfaces, and data in
+    /// `/tmp`. They surprise a user who has started without one before.
     pub fn warn_of_kafka_defaults(&self, start: &StartArgs, config: &BrokerConfig) {
         let has_default_host = self.port.is_some() || !config.given.contains_key("listeners");
         let listeners = match self.port {
@@ -63,6 +64,7 @@ impl Shortcuts {
         }
     }
 
+    /// Appends the options that the flags stand for. Fails if another setting contradicts a flag.
     fn add_to(&self, start: &StartArgs, settings: &mut Vec<Setting>) -> Result<(), String> {
         let Self {
             port,
