@@ -38,9 +38,11 @@ impl Meaning {
 
 type DecodeInternal = fn(&[u8], Option<&[u8]>) -> KeyAndValue;
 
+/// Decodes the keys and values of one topic.
 pub struct Decoder {
     /// The types that the user has chosen for the key and the value.
     scalars: [Option<Scalar>; 2],
+    /// Set for the topic of a coordinator, whose records have Kafka's own formats.
     internal: Option<DecodeInternal>,
     /// `None` without a registry.
     pub schemas: Option<Schemas>,
@@ -89,6 +91,7 @@ impl Decoder {
         }
     }
 
+    /// Decodes the key or the value. Returns `None` if its schema has not been loaded yet.
     fn side(&self, side: Side, record: &RecordView<'_>, data: &[u8]) -> Option<Meaning> {
         if let Some(scalar) = self.scalars[side as usize] {
             let wrong_size = |_| {

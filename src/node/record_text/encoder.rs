@@ -35,7 +35,8 @@ impl SchemaChoice {
         let Some(root) = get(path).await? else {
             return Ok(None);
         };
-        // Without its rules, a field that is to be encrypted would be stored in the clear.
+        // A schema with rules for writing is refused, since only the serializers of clients apply
+        // them. Without its rules, a field that is to be encrypted would be stored in the clear.
         let rules =
             ["domainRules", "encodingRules"].map(|it| root.get("ruleSet")?.get(it)?.as_array());
         let applies = |it: &Json| {
@@ -78,7 +79,8 @@ impl Encoder {
         }))
     }
 
-    /// Encodes a key or a value. The caller puts a subject before an error, such as "is not UTF-8".
+    /// Encodes a key or a value. An error is the end of a sentence, such as "is not UTF-8", which
+    /// the caller begins.
     pub fn encode(&self, text: &[u8]) -> Result<Vec<u8>, String> {
         let text = str::from_utf8(text).map_err(|_| "is not UTF-8")?;
         match self {

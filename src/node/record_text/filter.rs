@@ -89,6 +89,8 @@ impl Filter {
             key == Some(wanted.as_bytes()) || decoded().is_some_and(|it| equals(&it, wanted))
         };
 
+        // Without a match, these are the parts that caused the mismatch. If one of them could not
+        // be decoded, the record might still have matched.
         let searched = if !self.key.as_deref().is_none_or(has_key) {
             &meanings[..1]
         } else if self.matches_text([key, value], record.headers())? {
@@ -117,6 +119,8 @@ impl Filter {
             && (self.has_field(value)? || self.has_field(key)?))
     }
 
+    /// Whether `text` is JSON with the wanted field; true if no field is wanted. Fails if the JSON
+    /// exceeds the parser's limits.
     fn has_field(&self, text: Option<&[u8]>) -> Result<bool, String> {
         let Some(WantedField { path, value }) = &self.field else {
             return Ok(true);
@@ -140,7 +144,8 @@ impl Filter {
     }
 }
 
-/// A path goes through any item of an array. A name can contain dots itself.
+/// Whether `json` has a field at `path` with the `wanted` value, or with any but null if none is
+/// given. A path goes through any item of an array. A name can contain dots itself.
 fn has_path(json: &Json, path: &str, wanted: Option<&str>) -> bool {
     if path.is_empty() && wanted.map_or(*json != Json::Null, |it| equals(json, it)) {
         return true;
@@ -164,7 +169,8 @@ fn path_below<'a>(path: &'a str, name: &str) -> Option<&'a str> {
     }
 }
 
-/// Quotes, spaces and the zeros at the end of a fraction are optional.
+/// Whether `json` is the value that the user has `typed`. Quotes, spaces and the zeros at the end
+/// of a fraction are optional.
 fn equals(json: &Json, typed: &str) -> bool {
     fn short(number: &str) -> &str {
         if number.contains('.') && !number.contains(['e', 'E']) {

@@ -109,6 +109,7 @@ impl<'a> Json<'a> {
         self
     }
 
+    /// Writes the fields of the struct `name` with the names and in the order of Kafka's schema.
     fn write_struct(
         &self,
         name: &str,
@@ -178,6 +179,7 @@ impl Display for Json<'_> {
     }
 }
 
+/// Writes Kafka's name for a field of the struct `of`: from `RENAMED`, or else in camel case.
 fn write_name(of: &str, field: &str, f: &mut fmt::Formatter<'_>) -> fmt::Result {
     let renamed = RENAMED.iter().filter(|(name, _)| *name == of);
     let mut renamed = renamed.flat_map(|(_, fields)| *fields);

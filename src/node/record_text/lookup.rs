@@ -38,9 +38,12 @@ pub async fn look_up_schema(id: SchemaId, get: Get<'_, '_>) -> Found<Result<Sche
     with_references(root, get).await
 }
 
-/// Parses a schema in the form of the registry's requests and responses.
+/// Fetches all schemas that `root` refers to, directly or not, and parses it with them. `root` has
+/// the JSON form of the registry's requests and responses.
 pub async fn with_references(root: Json, get: Get<'_, '_>) -> Found<Result<Schema, String>> {
-    // Each open schema has its name and the number of its references that were looked at.
+    // A depth-first walk, so that `done` has each schema after its references, and the root last.
+    // Each entry of the stack has a name, a schema, and the number of its references already
+    // visited.
     let mut open = vec![(String::new(), root, 0)];
     let mut done = Vec::new();
     let mut names = HashSet::new();

@@ -21,6 +21,7 @@ pub enum Scalar {
     BinaryUuid,
 }
 
+/// The name of each type, in the order of the variants, by which `Scalar::name` indexes it.
 const NAMES: [(&str, Scalar); 9] = [
     ("String", Scalar::String),
     ("Short", Scalar::Short),
@@ -67,8 +68,8 @@ impl Scalar {
         })
     }
 
-    /// Encodes a key or a value. The caller puts a subject before an error, such as "must be of the
-    /// type Long".
+    /// Encodes a key or a value. An error is the end of a sentence, such as "must be of the type
+    /// Long", which the caller begins.
     pub fn encode(self, text: &str) -> Result<Vec<u8>, String> {
         fn parsed<T: FromStr, B: Into<Vec<u8>>>(
             text: &str,
@@ -76,6 +77,8 @@ impl Scalar {
         ) -> Option<Vec<u8>> {
             text.trim().parse().ok().map(|it| bytes(it).into())
         }
+        // A number that is too large parses as infinity. It is refused, while a typed `inf` is
+        // accepted.
         let has_digits = text.contains(|it: char| it.is_ascii_digit());
         let bytes = match self {
             Self::String => Some(text.into()),

@@ -50,6 +50,7 @@ impl<'a> Scan<'a> {
         });
     }
 
+    /// Filters and decodes one record, and passes it to `found` if it matches.
     fn visit(&mut self, record: &RecordView<'_>, found: Found<'_>) -> Step {
         let is_first = self.times.is_none();
         self.times.get_or_insert([record.timestamp; 2])[1] = record.timestamp;
@@ -59,6 +60,8 @@ impl<'a> Scan<'a> {
         let meanings = match self.decoder.decode(record) {
             Ok(meanings) => meanings,
             Err(ids) => {
+                // After the deadline, schemas are requested only for the first record, so that each
+                // scan makes progress.
                 self.missing = (is_first || clock::now() < self.deadline).then_some(ids);
                 return Step::Repeat;
             }

@@ -53,6 +53,7 @@ pub struct Decoded {
     pub message: Option<String>,
 }
 
+/// A cache of parsed schemas by id, which is emptied when it reaches `count_max`.
 pub struct Schemas {
     /// `None` for an id that the registry does not have.
     loaded: HashMap<SchemaId, Option<Result<Schema, String>>>,
@@ -71,6 +72,7 @@ impl Schemas {
         self.loaded.contains_key(&id)
     }
 
+    /// Whether the schema could not be fetched or parsed, as opposed to not existing.
     pub fn is_unusable(&self, id: SchemaId) -> bool {
         matches!(self.loaded.get(&id), Some(Some(Err(_))))
     }
