@@ -23,7 +23,7 @@ use barnabas_os::clock;
 /// A fetch that has waited for longer needs a new proof.
 const PROOF_AGE_MAX: Duration = Duration::from_secs(2);
 
-/// The longest write with which a share partition still delivers.
+/// How long a fetch that has nothing else to return waits for a slow write to prove leadership.
 const SLOW_WRITE_MAX: Duration = Duration::from_secs(10);
 
 /// The writes that prove the leadership of some share partitions.
@@ -35,7 +35,8 @@ pub struct Confirmations {
 
 impl Confirmations {
     /// Requests a proof for the first partitions, until these probably have `max_records` available
-    /// records between them. Each proof costs a write, so the others get none yet.
+    /// records between them. Each proof costs a write, so the others get none yet. Only a write
+    /// that begins at or after `since` counts as proof.
     pub fn request<'a>(
         partitions: impl Iterator<Item = &'a Arc<LoadedPartition>>,
         max_records: i64,

@@ -1,5 +1,9 @@
 //! The task of a loaded share partition. It reads the stored state, awaits writes, ends locks and
 //! writes dead letters, and sleeps while none of these is due.
+//!
+//! A check is a read of the stored state that detects whether the group was deleted or its offsets
+//! were reset. A dead letter is the record that is written to the dead-letter topic for a record
+//! that was rejected or has reached its delivery limit.
 
 use std::convert::Infallible;
 use std::future::pending;
@@ -33,6 +37,7 @@ pub(super) async fn run(partition: &LoadedPartition) {
     }
 }
 
+/// Waits until this broker no longer leads the partition, and returns the error for its clients.
 async fn end_of_leadership(partition: &LoadedPartition) -> Failure {
     loop {
         match partition.check_leader() {
@@ -42,6 +47,8 @@ async fn end_of_leadership(partition: &LoadedPartition) -> Failure {
     }
 }
 
+/// Loads the stored state and does the background work for it. Loads it again whenever a check
+/// finds that it was replaced.
 async fn load_and_serve(partition: &LoadedPartition) {
     loop {
         let began = clock::stopwatch_nanos();
@@ -65,8 +72,8 @@ async fn load_and_serve(partition: &LoadedPartition) {
     }
 }
 
-/// A state can lie beyond its log after a restore, or if Apache Kafka has held the unclean
-/// election.
+/// Warns if the stored state covers offsets beyond the end of the log. That can happen after a
+/// restore from a backup, or after an unclean election that Apache Kafka has held.
 fn warn_of_missing_records(partition: &LoadedPartition, stored: &StoredState) {
     let after_last = stored
         .batches
@@ -85,8 +92,9 @@ fn warn_of_missing_records(partition: &LoadedPartition, stored: &StoredState) {
     }
 }
 
-/// Returns the stored state. Fetches wait while the coordinator is away, because Java's consumer
-/// throws an exception for that error.
+/// Returns the stored state, and stores a start offset if the group has none yet. While the
+/// coordinator is unavailable, this retries and fetches wait, because Java's consumer throws an
+/// exception for that error.
 async fn load(partition: &LoadedPartition) -> Result<StoredState, Failure> {
     // The high watermark is read before the load, so that a group which starts at `latest` also
     // gets the records that arrive while the load waits for the coordinator.
@@ -114,6 +122,8 @@ async fn load(partition: &LoadedPartition) -> Result<StoredState, Failure> {
     }
 }
 
+/// Reads the state from the share coordinator. For each unclean election, the request includes the
+/// offset from which the log may have lost records.
 async fn read_state(partition: &LoadedPartition) -> Result<StoredState, Refusal> {
     let role = partition.replica.leader_and_isr();
     let log = partition.replica.reader();
@@ -179,7 +189,8 @@ async fn store_start(
     })
 }
 
-/// Returns true if the stored state was replaced, and false if the share partition has ended.
+/// Performs the writes and checks of the share partition, one at a time. Returns true if the stored
+/// state was replaced, and false if the share partition has ended.
 async fn store_changes(partition: &LoadedPartition) -> bool {
     loop {
         match partition.next_job() {
@@ -234,8 +245,8 @@ async fn write_dead_letters(partition: &LoadedPartition) -> Infallible {
             backoff = RETRY_BACKOFF;
             continue;
         }
-        // The group may be deleted meanwhile, and only these records keep the share partition
-        // loaded.
+        // Check that the group still exists. If it was deleted meanwhile, these records alone would
+        // keep the share partition loaded.
         drop(partition.request_check());
         clock::sleep(backoff.next_delay(RETRY_DELAY_MAX)).await;
     }

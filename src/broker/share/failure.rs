@@ -13,7 +13,7 @@ pub enum Failure {
 impl Failure {
     pub(super) const NOT_LEADER: Self = Self::Partition(PartitionFault::NotLeader);
 
-    /// What a client gets for an error of the share coordinator
+    /// Maps an error of the share coordinator to the error for the client
     /// (SharePartition.fetchPersisterError).
     pub(super) fn of_coordinator(refusal: Refusal) -> Self {
         let code = match refusal.code {
@@ -36,7 +36,7 @@ impl Failure {
 }
 
 /// Whether an error of the share coordinator means that this leader will never write the state
-/// again. The coordinator has no state after INVALID_REQUEST.
+/// again. INVALID_REQUEST counts too, because it means that the coordinator has no such state.
 pub(super) fn is_final(code: ErrorCode) -> bool {
     FENCED.contains(&code) || UNKNOWN.contains(&code) || code == ErrorCode::InvalidRequest
 }

@@ -50,10 +50,12 @@ pub struct Delivery {
 /// What a request gets from one share partition.
 pub type Outcome = Result<Option<Delivery>, Failure>;
 
-/// The result of one look at all share partitions.
+/// The result of one pass over all share partitions of a request.
 struct Attempt {
     outcomes: Vec<Outcome>,
+    /// The size of the records acquired so far.
     bytes: u64,
+    /// Whether the response is sent now. Otherwise the fetch waits and makes another attempt.
     is_final: bool,
 }
 
@@ -79,6 +81,8 @@ impl ShareFetch<'_> {
         attempt.outcomes
     }
 
+    /// Joins the queue of each share partition, and makes an attempt after each wake-up until one
+    /// is final.
     async fn wait(&mut self, partitions: &[Arc<LoadedPartition>]) -> Attempt {
         let waker = Arc::new(Notify::new());
         let join = |it: &Arc<LoadedPartition>| it.queue.join(&waker, self.min_bytes <= 1);
@@ -100,8 +104,9 @@ impl ShareFetch<'_> {
         }
     }
 
-    /// Acquires what is available. A request that `is_late` takes less than its minimum, and does
-    /// not wait for its turn.
+    /// Acquires what is available. A request that `is_late` has passed its deadline: it accepts
+    /// less than `min_bytes`, and does not wait for earlier fetches. `places` has its place in the
+    /// queue of each partition, and is empty if it has not joined the queues yet.
     async fn attempt(
         &mut self,
         partitions: &[Arc<LoadedPartition>],
@@ -132,7 +137,8 @@ impl ShareFetch<'_> {
             attempt.is_final |= position.as_ref().is_err_and(Failure::is_about_leader);
             attempt.outcomes.push(position.map(|_| None));
         }
-        // After other failures, a client would repeat its request without a pause.
+        // A request without partitions has nothing to wait for. Failures that are not about the
+        // leader do not end the wait, because the client would repeat its request without a pause.
         attempt.is_final |= partitions.is_empty();
         if is_over || (available_bytes < self.min_bytes && !is_late) {
             return attempt;
@@ -177,6 +183,8 @@ impl ShareFetch<'_> {
         attempt
     }
 
+    /// Whether the fetch must stop, because its session has ended, the broker is shutting down or
+    /// the client has disconnected.
     fn is_over(&self) -> bool {
         self.session.lifetime.is_stopping()
             || self.shutdown.is_stopping()
@@ -192,7 +200,8 @@ impl ShareFetch<'_> {
         }
     }
 
-    /// Acquires records of one share partition, which is one of `sharers` of the remaining bytes.
+    /// Acquires records of one share partition. It reads an equal share of the remaining bytes;
+    /// `sharers` is the number of ready partitions that are left, including this one.
     async fn acquire(
         &mut self,
         partition: &LoadedPartition,

@@ -4,6 +4,10 @@
 //! One write to the share coordinator is under way at a time, and the next one carries all changes
 //! made meanwhile. A request begins the write for its acknowledgements itself, so no other task is
 //! woken where the coordinator responds at once. `driver` does everything that has to wait.
+//!
+//! The state is also read back in a *check*, which detects that the group was deleted or its
+//! offsets were reset. A successful write serves as *proof* that this broker still leads (see
+//! `confirmation`).
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI32, Ordering};
@@ -35,7 +39,8 @@ const LOGGER: &str = "barnabas::share::loaded";
 pub(super) const RETRY_BACKOFF: Backoff = Backoff::doubling(Duration::from_millis(100));
 pub(super) const RETRY_DELAY_MAX: Duration = Duration::from_secs(5);
 
-/// The longest time for which the writes of some share partitions hold up the others of a fetch.
+/// How long a fetch waits for the leadership proofs of slow partitions before it returns the
+/// records of the others.
 pub(super) const CONFIRMATION_WAIT_MAX: Duration = Duration::from_secs(1);
 
 /// What all share partitions of a broker use.
@@ -50,7 +55,7 @@ pub(super) struct Services {
 pub struct LoadedPartition {
     pub(super) key: SharePartitionKey,
     pub replica: Arc<Partition>,
-    /// The epoch of the load, which all requests to the share coordinator have.
+    /// The leader epoch at the time of the load. All requests to the share coordinator carry it.
     pub(super) leader_epoch: LeaderEpoch,
     /// The last epoch up to which this broker is known to have led without interruption.
     led_until: AtomicI32,
@@ -61,6 +66,7 @@ pub struct LoadedPartition {
     pub(super) job_ready: Notify,
     /// Notified when a lock ends before the time that [`Self::expire_locks`] has returned.
     pub(super) timer_moved: Notify,
+    /// Notified when records wait for their dead letters to be written.
     pub(super) dead_letters_due: Notify,
     /// This lock is taken after that of the manager, and before that of the queue.
     inner: Mutex<Inner>,
@@ -73,17 +79,19 @@ struct Inner {
     is_used: bool,
 }
 
-/// Loading leads to serving, and serving back to loading if the stored state was replaced. Both can
-/// end.
+/// The life cycle of a share partition. `Loading` leads to `Serving`, which returns to `Loading` if
+/// the stored state was replaced. Both can lead to `Ended`.
 enum Phase {
     Loading,
     Serving(Box<Serving>),
     Ended(Failure),
 }
 
+/// Sends the outcome of a write to a request that waits for it.
 type Confirmation = oneshot::Sender<Result<(), Failure>>;
 pub(super) type WriteOutcome = oneshot::Receiver<Result<(), Failure>>;
 
+/// The state of a loaded share partition, and the progress of its writes and checks.
 struct Serving {
     state: SharePartition,
     /// The requests that wait for the next write, and for the one under way.
@@ -104,9 +112,11 @@ struct Serving {
     /// A write that a request has begun, and that the driver must await.
     handed_over: Option<Write>,
     backoff: Backoff,
+    /// After a failed write, the time of the next try. A request in `queued` does not wait for it.
     retry_at: Option<Instant>,
     /// The time at which the driver looks at the locks.
     timer: Option<Instant>,
+    /// The number of records whose locks have expired since the load, for metrics.
     expired: u64,
 }
 
@@ -279,6 +289,7 @@ impl LoadedPartition {
     /// Returns the current leader epoch, if this broker has led in every epoch since the load. A
     /// reassignment raises the epoch without another leader, and the locks then stay.
     pub(super) fn check_leader(&self) -> Result<LeaderEpoch, Failure> {
+        // With -1, the leader epoch is not compared with an expected one.
         let role = self.replica.check_leader(-1).map_err(Failure::Partition)?;
         let epoch = role.leader_epoch.0;
         let led = self.led_until.load(Ordering::Acquire);
@@ -335,6 +346,7 @@ impl LoadedPartition {
         (!is_stuck && serving.retry_at.is_none()).then_some(outcome)
     }
 
+    /// Counts an operation in the metrics of the topic and of the broker.
     pub(super) fn count(&self, operation: Operation) {
         self.topic_counts.add(operation);
         self.services.counters.operations.add(operation);
@@ -430,6 +442,8 @@ impl LoadedPartition {
         timer.ok().flatten().flatten()
     }
 
+    /// Returns the next job of the driver, and begins it if it is a write or a check. Ends the
+    /// share partition if its group has no session and no change, lock or dead letter is pending.
     pub(super) fn next_job(&self) -> Job {
         let inner = &mut *self.inner.lock();
         let is_idle = match &mut inner.phase {
@@ -450,7 +464,8 @@ impl LoadedPartition {
         Job::Wait(None)
     }
 
-    /// Returns `None` if all changes are stored.
+    /// Chooses and begins the next write or check, or the wait for it. Returns `None` if all
+    /// changes are stored and no check is due.
     fn job_of(&self, serving: &mut Serving) -> Option<Job> {
         if let Some(write) = serving.handed_over.take() {
             return Some(Job::Write(write));
@@ -482,6 +497,8 @@ impl LoadedPartition {
         }
     }
 
+    /// Marks a write as under way, and returns its request with all pending changes. The queued
+    /// requests now wait for this write.
     fn take_changes(&self, serving: &mut Serving) -> WriteState {
         serving.busy_since = Some(clock::now());
         serving.needs_proof = false;
@@ -491,6 +508,9 @@ impl LoadedPartition {
             .begin_write(self.key.clone(), self.leader_epoch)
     }
 
+    /// Applies the outcome of the write that carried `start_offset`, and passes it to the waiting
+    /// requests. After a failure, the write is rolled back and a retry is scheduled, unless the
+    /// error ends the share partition.
     pub(super) fn finish_write(&self, start_offset: i64, outcome: Result<(), Refusal>) {
         if let Err(refusal) = &outcome
             && failure::is_final(refusal.code)
@@ -534,7 +554,8 @@ impl LoadedPartition {
         let Phase::Serving(serving) = &mut inner.phase else {
             return false;
         };
-        // The fetches that wait for the check must find its outcome.
+        // The sender is dropped at the end of this function, so the fetches that it wakes see the
+        // result of the check.
         let _check = serving.check.take();
         match stored {
             Ok(stored) if serving.state.is_outdated_by(&stored) => {
@@ -556,6 +577,7 @@ impl LoadedPartition {
         false
     }
 
+    /// Ends the share partition after an error of the coordinator that no retry can overcome.
     fn end_after(&self, refusal: &Refusal) {
         if let Some(line) = self.services.log_limit.admit() {
             let group = &*self.key.group;
@@ -595,6 +617,7 @@ impl LoadedPartition {
 }
 
 impl Serving {
+    /// Whether a write is needed, for a waiting request, a proof of leadership or a changed state.
     fn has_changes(&self) -> bool {
         !self.queued.is_empty() || self.needs_proof || self.state.has_changes()
     }

@@ -1,8 +1,8 @@
 //! The share sessions and the loaded share partitions of a broker (SharePartitionManager).
 //!
 //! A session ends with its final request, its connection or the feature, and the records of its
-//! member are then released. A share partition is loaded by the first fetch. Its entry goes when it
-//! ends, and that of a group with its last session and share partition.
+//! member are then released. A share partition is loaded by the first fetch, and removed from the
+//! table when it ends. A group is removed once it has neither sessions nor share partitions.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -43,6 +43,7 @@ pub struct ShareManager {
 struct Table {
     groups: FastMap<Arc<str>, Group>,
     session_count: usize,
+    /// The name and the metrics of each topic of which a share partition was loaded.
     topics: FastMap<TopicId, (Arc<str>, Arc<OperationCounts>)>,
 }
 
@@ -176,6 +177,7 @@ impl ShareManager {
         replica: Arc<Partition>,
     ) -> Result<Arc<LoadedPartition>, Failure> {
         let table = &mut *self.table.lock();
+        // With -1, the leader epoch is not compared with an expected one.
         let role = replica.check_leader(-1).map_err(Failure::Partition)?;
         let group = table.groups.get_mut(&session.group);
         let group = group.filter(|_| !session.lifetime.is_stopping());
@@ -223,7 +225,8 @@ impl ShareManager {
         }
     }
 
-    /// Archives deleted records now, which the next fetch would do.
+    /// Archives the records below the log start offset in all share partitions, without waiting for
+    /// the next fetch to do so.
     pub fn skip_deleted_records(&self) {
         let table = self.table.lock();
         for loaded in table.groups.values().flat_map(|it| it.partitions.values()) {

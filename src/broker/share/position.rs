@@ -46,10 +46,12 @@ impl Position {
         self.wanted.offset < self.end_offset
     }
 
+    /// The bytes that the log has from this position on, for the comparison with `min_bytes`.
     pub(super) fn bytes(&self, replica: &Partition) -> u64 {
         let reader = replica.reader();
         if self.wanted.offset < reader.local_start().0 {
-            // Only a read moves the share partition past deleted records, or downloads remote ones.
+            // These records are deleted or remote, and only a read skips or downloads them. A size
+            // above any `min_bytes` makes the fetch read at once.
             u32::MAX.into()
         } else {
             reader.bytes_between(self.wanted.offset, self.end_offset)

@@ -1,7 +1,8 @@
 //! The fetches that wait for one share partition, in the order of their arrival.
 //!
 //! Records wake only the first fetch. When that one leaves, it wakes the next if records remain. A
-//! fetch that waits for a number of bytes may not want the records yet, so it holds nobody up.
+//! fetch that waits for a number of bytes may not want the records yet, so it does not block the
+//! fetches behind it.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -21,11 +22,13 @@ struct Line {
     /// The lowest offset that can be acquired.
     next_offset: Option<i64>,
     next_ticket: u64,
+    /// The fetches by ticket, a number that rises with each arrival.
     waiters: BTreeMap<u64, Waiter>,
 }
 
 struct Waiter {
     waker: Arc<Notify>,
+    /// Whether one record satisfies the fetch. Only such a fetch blocks those behind it.
     takes_any: bool,
 }
 
@@ -75,6 +78,8 @@ impl FetchQueue {
         }
     }
 
+    /// If the log has an acquirable record, wakes the fetches up to the first that takes any
+    /// record.
     fn wake_next(&self, line: &Line) {
         if line
             .next_offset

@@ -29,6 +29,7 @@ pub struct ShareSession {
 
 struct Contents {
     next_epoch: i32,
+    /// The number of fetches so far, by which `rotate` shifts the partitions.
     fetches: usize,
     /// For each partition, whether the next response lists it even without records.
     partitions: BTreeMap<PartitionId, bool>,
@@ -48,7 +49,8 @@ impl ShareSession {
         }
     }
 
-    /// Counts a request, unless its epoch is not the next one. The final epoch always fits.
+    /// Checks the epoch of a request and advances the session to the next one. `FINAL_EPOCH` is
+    /// always accepted.
     pub(super) fn advance(&self, epoch: i32) -> Result<(), ErrorCode> {
         let mut contents = self.contents.lock();
         if epoch == contents.next_epoch {
@@ -89,8 +91,9 @@ impl ShareSession {
         self.contents.lock().partitions.len()
     }
 
-    /// Rotates the partitions of a fetch, so that each gets the limit of records in its turn. Kafka
-    /// rotates by the epoch, which skips partitions if acknowledgements alternate with fetches.
+    /// Rotates the partitions of a fetch, so that each in turn comes first and can use the whole
+    /// record limit. Kafka rotates by the epoch, which skips partitions if acknowledgements
+    /// alternate with fetches.
     pub fn rotate<T>(&self, partitions: &mut [T]) {
         let mut contents = self.contents.lock();
         partitions.rotate_left(contents.fetches % partitions.len().max(1));

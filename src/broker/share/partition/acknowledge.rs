@@ -87,6 +87,7 @@ pub(crate) struct Tally {
     pub(crate) needs_write: bool,
 }
 
+/// Consecutive offsets that are acknowledged with the same type.
 type Part = (Range<i64>, AcknowledgeType);
 
 impl SharePartition {
@@ -149,7 +150,9 @@ impl SharePartition {
         let end = self.window.end();
         let first = batch.first_offset;
         let last = batch.last_offset;
-        // Below the start offset, Kafka also confirms a record that another member has finished.
+        // Offsets below the start offset are finished, and acknowledging them succeeds. The
+        // exception is a record whose lock this member has lost: Kafka confirms that too, although
+        // another member has finished it.
         let next_lost = lost.get(lost.partition_point(|it| it.end <= first));
         if first < start && next_lost.is_some_and(|it| it.start <= last) {
             return Err(invalid_state(OFFSET_NOT_ACQUIRED));
@@ -189,6 +192,9 @@ impl SharePartition {
         Ok(())
     }
 
+    /// Fails unless `member` holds the lock of `entry`, or the entry's offsets in `within` were
+    /// deleted from the log and are finished. As in Kafka, the message depends on whether the entry
+    /// is a whole batch.
     fn check_holder(
         &self,
         member: &str,

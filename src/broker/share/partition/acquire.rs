@@ -1,5 +1,8 @@
 //! Hands out records: the lowest available offsets first, and new ones as far as the window of
 //! locks reaches (SharePartition.acquire).
+//!
+//! The window is the range from the start offset to the highest offset handed out. The group's
+//! limit of record locks bounds its length.
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -108,6 +111,7 @@ impl SharePartition {
         acquired.collect()
     }
 
+    /// The entries of the window whose records may be handed out now.
     fn acquirable(&self) -> impl Iterator<Item = &Entry> {
         let entries = self.window.entries().iter();
         let bound = self.bound();
@@ -178,6 +182,8 @@ impl SharePartition {
         self.window.extend_to(end);
     }
 
+    /// Locks the offsets in `parts` for `member`, and sets their delivery counts. Ranges that the
+    /// member has lost earlier and now gets again are removed from `lost_locks`.
     fn lock(&mut self, parts: &[(Range<i64>, i16)], member: &Arc<str>, now: Instant) {
         let deadline = now + self.settings.lock_duration;
         self.window.change_parts(parts, |entry, count| {
@@ -195,14 +201,15 @@ impl SharePartition {
 
 /// Chooses the records of one response.
 ///
-/// Records that have failed often are delivered apart from others, and fewer of them each time, so
-/// that one record which ends its consumers does not take its neighbours to the delivery limit.
+/// Records that have failed often, the suspects, are delivered apart from others and in ever
+/// smaller groups. One record that crashes its consumers then does not take its neighbours to the
+/// delivery limit.
 struct Selection<'a> {
     mode: AcquireMode,
     batches: &'a [ListedBatch],
     delivery_limit: i16,
     records_left: i64,
-    /// The offset before which the response ends, once that is known.
+    /// The offset before which the response ends; `i64::MAX` until that is decided.
     end: i64,
     /// The batch of records that have failed often, and how many more of them may follow.
     suspects: Option<(Range<i64>, i64)>,
@@ -227,6 +234,7 @@ impl<'a> Selection<'a> {
         self.end == i64::MAX && self.suspects.is_none()
     }
 
+    /// Chooses acquirable records of `entries` that lie in `within`, until the response is full.
     fn add(&mut self, entries: &[Entry], within: &Range<i64>) {
         for entry in entries.iter().filter(|it| it.is_acquirable()) {
             let first = entry.offsets.start.max(within.start);
@@ -266,7 +274,8 @@ impl<'a> Selection<'a> {
             // Suspects wait for a response of their own.
             return 0;
         }
-        // Each further failure halves the part of the batch that is delivered together.
+        // Each further failure halves the part of the batch that is delivered together. The cap
+        // keeps the shift within the width of an `i64`.
         let halvings = (entry.count - suspect_count + 1).min(62);
         let part = (entry.batch.end - entry.batch.start) >> halvings;
         let allowed = if is_last_delivery { 1 } else { part.max(1) };
@@ -274,6 +283,7 @@ impl<'a> Selection<'a> {
         allowed
     }
 
+    /// Moves `end` to the end of its batch in the batch-optimized mode.
     fn round_up(&self, end: i64) -> i64 {
         let batch = self
             .batches

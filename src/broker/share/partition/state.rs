@@ -24,7 +24,8 @@ pub(crate) struct SharePartition {
     pub(super) stored_start: i64,
     /// The records below this offset were found to be deleted.
     pub(super) log_start: i64,
-    /// The members that have lost records and not got them again.
+    /// The ranges whose locks have expired, each with the member that held it and has not acquired
+    /// it again. A late acknowledgement from that member is refused.
     pub(super) lost_locks: VecDeque<(Arc<str>, Range<i64>)>,
 }
 
@@ -125,7 +126,7 @@ impl SharePartition {
     }
 }
 
-/// The state of records that return from their delivery number `count`.
+/// The next state of released records that have been delivered `count` times.
 pub(super) fn after_release(count: i16, settings: &ShareSettings) -> State {
     if count < settings.delivery_count_limit {
         State::Available

@@ -22,7 +22,7 @@ impl SharePartition {
     /// Creates a share partition from a state whose start offset is decided. Offsets between the
     /// stored ranges count as never delivered.
     pub(crate) fn load(stored: &StoredState, settings: Arc<ShareSettings>) -> Self {
-        // AlterShareGroupOffsets stores any number.
+        // AlterShareGroupOffsets can store any number as the start offset, even a negative one.
         let mut window = Window::new(stored.start_offset.max(0));
         for batch in &stored.batches {
             let offsets = batch.first_offset.max(window.end())..batch.last_offset.saturating_add(1);
@@ -132,6 +132,8 @@ impl SharePartition {
     }
 }
 
+/// Adds an entry to the batches of a write. It extends the last batch if that is adjacent and has
+/// the same state and delivery count.
 fn push_batch(batches: &mut Vec<StateBatch>, entry: &Entry) {
     let delivery_state = match entry.state {
         State::Available => AVAILABLE,

@@ -7,7 +7,7 @@ use std::time::Instant;
 
 use barnabas_coordinator::dead_letters::Cause;
 
-/// The state of a record (RecordState). The head of `mod.rs` has the moves.
+/// The state of a record (RecordState). The head comment of `mod.rs` lists the transitions.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(super) enum State {
     Available,
@@ -17,7 +17,8 @@ pub(super) enum State {
     Archived,
 }
 
-/// How far the last change of a record is on its way to the share coordinator.
+/// Whether the last change of a record is stored by the share coordinator, waits for the next
+/// write, or is part of the write under way.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(super) enum Storage {
     Stored,
@@ -32,13 +33,14 @@ pub(super) struct Lock {
     pub(super) deadline: Instant,
 }
 
-/// Neighbouring offsets that are alike.
+/// Consecutive offsets with the same state, delivery count and lock.
 #[derive(Clone, Debug)]
 pub(super) struct Entry {
     pub(super) offsets: Range<i64>,
     /// The offsets that entered the window together with these (InFlightBatch).
     pub(super) batch: Range<i64>,
     pub(super) state: State,
+    /// The delivery count.
     pub(super) count: i16,
     pub(super) storage: Storage,
     /// The lock of acquired records. It stays until their acknowledgement is stored, because the
@@ -80,7 +82,8 @@ impl Entry {
         self.lock.as_ref().filter(|_| self.state == State::Acquired)
     }
 
-    /// Changes the state with the next write, which is repeated until it succeeds.
+    /// Sets the state, drops the lock and queues the change for the next write. Unlike an
+    /// acknowledgement, such a change is retried until it is stored.
     pub(super) fn move_to(&mut self, state: State) {
         self.state = state;
         self.storage = Storage::Queued;
@@ -182,6 +185,7 @@ impl Window {
         }
     }
 
+    /// The indexes of the entries that overlap `offsets`.
     fn indexes_of(&self, offsets: &Range<i64>) -> Range<usize> {
         if offsets.is_empty() {
             return 0..0;
@@ -195,6 +199,7 @@ impl Window {
                 .partition_point(|it| it.offsets.start < offsets.end)
     }
 
+    /// Splits entries so that none spans one of `offsets`, which must ascend.
     fn divide_at(&mut self, offsets: impl Iterator<Item = i64>) {
         let mut offsets = offsets.peekable();
         let mut divided = Vec::with_capacity(self.entries.len() + 2);
@@ -212,6 +217,7 @@ impl Window {
         self.entries = divided;
     }
 
+    /// Merges adjacent entries where `can_join` allows it.
     fn join(&mut self) {
         self.entries.dedup_by(|next, entry| {
             let joins = entry.can_join(next);
