@@ -1,4 +1,8 @@
-//! The permissions of a caller, by the ACLs that this broker knows.
+//! The permissions of a caller of the registry, according to the ACLs in this broker's metadata.
+//!
+//! ACLs have no resource type for subjects. A subject is authorized as a topic whose name is
+//! `SUBJECT_PREFIX` followed by the subject. It also inherits permissions: from `TOPIC` if it is
+//! named `TOPIC-key` or `TOPIC-value`, and otherwise from `_schemas`.
 
 use crate::routes::{Permissions, topic_of};
 use barnabas_metadata::image::MetadataImage;
@@ -15,8 +19,8 @@ pub struct Acls<'a> {
     pub authorizer: Option<&'a Authorizer>,
     pub image: &'a MetadataImage,
     pub caller: &'a Caller,
-    /// Whether denials are logged. Without the leader they are not: the state may then lack the
-    /// schemas that would allow the request.
+    /// Whether denials are logged. They are not when a request is served without the leader,
+    /// because the local state may lack the schemas that would allow it.
     pub logs_denials: bool,
 }
 

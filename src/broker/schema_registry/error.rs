@@ -1,4 +1,5 @@
-//! The errors of the REST API. Clients and their tests depend on the codes, and on the first words.
+//! The errors of the REST API. Clients and their tests depend on the codes, and on the first words
+//! of the messages.
 
 use std::fmt::Display;
 
@@ -7,13 +8,15 @@ use barnabas_schemas::limits::shortened;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Error {
-    /// The HTTP status, or that with two further digits.
+    /// The HTTP status, or the status followed by two more digits, as in 40401.
     pub(crate) code: i32,
     pub(crate) message: String,
 }
 
 pub(crate) type Result<T> = std::result::Result<T, Error>;
 
+/// Defines a constructor of `Error` for each entry `name(arguments) = code "message"`. The message
+/// is a format string that can use the arguments.
 macro_rules! errors {
     ($($visibility:vis $name:ident($($argument:ident),*) = $code:literal $text:literal;)*) => {
         impl Error {$(

@@ -1,9 +1,10 @@
-//! Serves single schemas while the leader is silent, from the committed records that this broker
-//! has: those of its replica, and the excerpts that the leader has sent.
+//! Serves single schemas while the leader of `_schemas` does not respond. It uses the committed
+//! records that this broker has: those of its replica, and excerpts. An excerpt holds the records
+//! of one schema or one deletion, and comes from the leader.
 //!
-//! The request runs as on the leader, so the ACLs of the moment apply. Only a success counts,
-//! because the state may lack schemas. It is built when it is needed, and dropped when it no longer
-//! is.
+//! The request runs as on the leader, so the current ACLs apply. Only a successful result is
+//! returned, because the local state may lack schemas. That state is built on demand, and dropped
+//! after a period without use.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -30,12 +31,14 @@ const REPLICA_DIVISOR: usize = 16;
 /// time.
 const RETENTION: Duration = Duration::from_secs(60);
 
+/// The registry state that was built from this broker's replica and excerpts.
 pub(crate) struct Fallback {
     sources: Sources,
     state: State,
     last_use: Instant,
 }
 
+/// What a fallback state was built from. The state is rebuilt when any of this changes.
 #[derive(Clone, Copy, PartialEq)]
 struct Sources {
     topic: TopicId,
@@ -45,6 +48,8 @@ struct Sources {
 }
 
 impl Registry {
+    /// Stores an excerpt from the leader, and evicts the oldest ones if the memory limit is
+    /// exceeded.
     pub(crate) fn keep(&self, excerpt: Excerpt) {
         let bytes_max = self.links.memory_bytes / EXCERPTS_DIVISOR;
         self.excerpts.lock().keep(excerpt, bytes_max);
@@ -122,6 +127,7 @@ impl Registry {
         &fallback.state
     }
 
+    /// Frees the fallback state on a blocking thread, if it has been unused for `RETENTION`.
     pub(crate) fn drop_unused_fallback(&self) {
         if let Ok(mut fallback) = self.fallback.try_lock()
             && let Some(unused) = fallback.take_if(|it| clock::now() > it.last_use + RETENTION)

@@ -22,14 +22,17 @@ use barnabas_security::session::{Caller, ListenerKind, Session};
 
 /// The bytes that a batch adds to its record, with room for the flag of a later soft deletion.
 const RECORD_OVERHEAD: usize = 128;
+/// The size of the block of schema ids that is skipped for each rebuild of the metadata quorum.
 const IDS_OF_A_REBUILD: i64 = 1_000_000;
 
+/// The response to a request, with the schema version that it returns, if any.
 pub(crate) struct Executed {
     pub(crate) response: Response,
     pub(crate) shown: Option<Shown>,
 }
 
-/// The version through which a response has shown a single schema.
+/// The subject and version through which a response has returned a single schema, with the snapshot
+/// from which it was read.
 pub(crate) struct Shown {
     topic: TopicId,
     snapshot: Snapshot,
@@ -37,6 +40,8 @@ pub(crate) struct Shown {
 }
 
 impl Shown {
+    /// Collects the records with which the forwarding broker can later serve this schema without
+    /// the leader.
     pub(crate) async fn excerpt(self) -> Option<Excerpt> {
         let Self {
             topic,
@@ -51,6 +56,7 @@ impl Shown {
     }
 }
 
+/// A temporary failure: the request has changed nothing and will be retried.
 fn not_yet(why: &str) -> Setback {
     Setback::NotExecuted(Error::timed_out(why))
 }
@@ -149,6 +155,7 @@ impl Registry {
         }
     }
 
+    /// Takes the state machine's response, and caches its snapshot for `committed_snapshot`.
     fn note_commit(
         &self,
         topic: &Topic,
@@ -171,6 +178,8 @@ impl Registry {
         i32::try_from(rebuilds * IDS_OF_A_REBUILD).unwrap_or(0)
     }
 
+    /// Returns the failure that makes the request run again on a newer snapshot. If a client has
+    /// written to the topic, this also unloads the state machine so that the topic is read again.
     fn renew(&self, topic: &Topic, outdated: &Outdated) -> Setback {
         if matches!(outdated, Outdated::Machine) {
             self.shards.remove_topic(topic.id);
@@ -178,12 +187,15 @@ impl Registry {
         not_yet("another program keeps writing to the topic _schemas")
     }
 
+    /// Runs a request against the committed state on a blocking thread, without writing its
+    /// records. Returns the result with the snapshot on which it is based.
     async fn run(
         self: &Arc<Self>,
         topic: Option<&Arc<Topic>>,
         caller: &Caller,
         request: &Request,
     ) -> Result<(Snapshot, Result<Done, Error>), Setback> {
+        // Requests with a body can be slow, so they have a separate limit of threads.
         let thread = self.threads[usize::from(!request.body.is_empty())]
             .clone()
             .acquire_owned()
@@ -220,6 +232,8 @@ impl Registry {
         Ok(executed.await.unwrap_or_else(crashed))
     }
 
+    /// Creates `_schemas`. Even on success it returns a setback, so that the request is retried on
+    /// the leader of the new topic.
     async fn create_topic(&self) -> Setback {
         let why = match (self.links.create_topic)().await {
             Ok(()) => "the topic _schemas is new".to_owned(),
@@ -294,6 +308,8 @@ impl Registry {
     }
 }
 
+/// Writes a change to the audit log in the name of the caller. If another broker has forwarded the
+/// request, that broker is logged too.
 fn log_change(change: Option<Change>, caller: &Caller, sender: Option<&Session>) {
     if let Some(sender) = sender {
         let user = format!("{} at {}", caller.principal, caller.host);

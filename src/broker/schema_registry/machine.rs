@@ -25,7 +25,8 @@ const LOGGER: &str = "barnabas::registry::machine";
 
 pub(crate) const LOAD_BUFFER_BYTES: usize = 1 << 20;
 
-/// What one load of the topic has read, and what was appended since.
+/// The registry state since one load of the topic, shared by the state machine and the threads that
+/// execute requests.
 #[derive(Default)]
 pub(crate) struct Store {
     state: RwLock<State>,
@@ -34,6 +35,7 @@ pub(crate) struct Store {
     pub(crate) counts: Mutex<Counts>,
 }
 
+/// The size of the registry, for metrics.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Counts {
     pub subjects: usize,
@@ -48,7 +50,8 @@ pub(crate) struct Snapshot {
     pub(crate) end_offset: i64,
 }
 
-/// The last snapshot that a leader has got. It does not keep the store of a former leader alive.
+/// The leader's latest committed snapshot, cached so that reads need not ask the state machine. Its
+/// weak reference lets the store be freed when the leadership ends.
 pub(crate) struct Committed {
     leadership: (TopicId, LeaderEpoch),
     store: Weak<Store>,
@@ -113,14 +116,16 @@ impl Counts {
     }
 }
 
-/// Appends records that were made from a snapshot, or none. The response is a later snapshot.
+/// The request to the state machine. `Some` appends records that were computed from the given
+/// snapshot, and `None` appends nothing. The response is a snapshot of the end of the log.
 #[derive(Clone)]
 pub(crate) struct Advance(pub(crate) Option<(Snapshot, Vec<Record>)>);
 
+/// Why the state machine has refused an `Advance`.
 pub(crate) enum Outdated {
     /// A client has written to the topic, so it must be loaded again.
     Machine,
-    /// Nothing was appended.
+    /// The records were computed from a snapshot that is no longer current, and were not appended.
     Snapshot,
 }
 
@@ -128,7 +133,8 @@ pub(crate) struct RegistryMachine {
     store: Arc<Store>,
     /// The end of the log before the load, plus the records appended here.
     end_offset: i64,
-    /// Present during the load.
+    /// The number of records that the load could not apply as usual, by reason. It is `None` once
+    /// the load has finished.
     oddities: Option<BTreeMap<Oddity, usize>>,
 }
 
@@ -142,7 +148,7 @@ impl RegistryMachine {
     }
 }
 
-/// The state that the records of a replica before `end_offset` leave. Blocks.
+/// Builds the registry state from the records of a replica below `end_offset`. Blocks on disk I/O.
 pub(crate) fn load_replica(
     partition: &Arc<Partition>,
     end_offset: i64,
@@ -256,6 +262,7 @@ impl Request<RegistryMachine> for Advance {
     }
 }
 
+/// A record of `_schemas` as raw bytes, in the form that the coordinator runtime needs.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct TopicRecord(Record);
 

@@ -1,6 +1,6 @@
 //! The messages between the registries of two brokers. They use the listener between brokers, since
-//! the metadata has no HTTP addresses. A message is a line of JSON, which the body of a request
-//! follows.
+//! the metadata has no HTTP addresses. A message is one line of JSON followed by an optional body.
+//! The member `ask` of that line names the operation.
 
 use std::pin::pin;
 use std::sync::Arc;
@@ -28,10 +28,12 @@ use barnabas_security::session::{Caller, Session};
 
 /// The group in which Confluent's registry and Karapace elect their writer.
 const GROUP: &str = "schema-registry";
+/// How long a deletion waits for the other brokers to confirm its announcement.
 const DELETION_WAIT: Duration = Duration::from_secs(1);
 
 impl Registry {
-    /// Returns the line and the body of the answer.
+    /// Sends a message to the registry of broker `node`, and returns the JSON line and the body of
+    /// its answer.
     async fn ask(
         &self,
         node: NodeId,
@@ -55,7 +57,8 @@ impl Registry {
         split(response.content).ok_or_else(|| Setback::Uncertain(Error::forwarding(node)))
     }
 
-    /// Asks for one number, which changes nothing.
+    /// Asks a broker for one number. The question has no side effect, so every failure counts as
+    /// `NotExecuted`.
     async fn ask_number(&self, node: NodeId, question: &str) -> Result<i64, Setback> {
         let answer = self
             .ask(node, Json::object([("ask", question.into())]), &[])
@@ -67,6 +70,8 @@ impl Registry {
         number.ok_or_else(|| Setback::NotExecuted(Error::forwarding(node)))
     }
 
+    /// Has the leader execute a request in the name of `caller`, and stores the excerpt that comes
+    /// with the response, if any.
     pub(crate) async fn forward(
         &self,
         leader: NodeId,
@@ -123,8 +128,9 @@ impl Registry {
 
     /// Fails unless `image` is still right about the leader of the topic, or about its absence.
     ///
-    /// Any broker that has acknowledged a schema knows the metadata that made it the leader, and so
-    /// do its followers. This broker therefore catches up with all that could be one of them.
+    /// A broker that has acknowledged a schema has the metadata that made it the leader, and so do
+    /// its followers. This broker therefore asks the replicas (all brokers, if the topic is
+    /// missing) for their metadata offsets, catches up with the highest, and compares again.
     pub(crate) async fn confirm_view(&self, image: &MetadataImage) -> Result<(), Setback> {
         let partition = image.partition(SCHEMAS_TOPIC, 0);
         let brokers = image
@@ -134,7 +140,8 @@ impl Registry {
         let brokers: Vec<_> = brokers
             .filter(|id| partition.is_none_or(|it| it.replicas.contains(id)))
             .collect();
-        // A write needs min.insync.replicas, so fewer replicas than that cannot hide one.
+        // A write reaches at least min.insync.replicas replicas. Enough answers are needed that
+        // every set of that size includes this broker or one that has answered.
         let topic = image.topics.topic_id(SCHEMAS_TOPIC);
         let replica = topic.and_then(|id| self.links.replicas.partition(id, 0));
         let needed = replica.map_or(usize::MAX, |it| {
@@ -164,7 +171,8 @@ impl Registry {
         }
     }
 
-    /// Asks all these brokers, and soon settles for the `needed` number of answers.
+    /// Asks brokers for the end offsets of their metadata. Returns when all have answered, or once
+    /// `SHORT_WAIT` has passed and `needed` have. Fails if fewer than `needed` succeed.
     async fn metadata_offsets(
         &self,
         brokers: &[NodeId],
@@ -195,6 +203,8 @@ impl Registry {
         }
     }
 
+    /// Whether the election group of Confluent's registry or Karapace has members. Such a registry
+    /// may write to `_schemas` too.
     pub(crate) async fn has_other_registry(&self) -> Result<bool, Setback> {
         let image = self.image();
         if image.topics.topic_id(GROUP_METADATA_TOPIC).is_none() {
@@ -212,6 +222,7 @@ impl Registry {
         Ok(members.ok_or_else(unknown)? > 0)
     }
 
+    /// The number of members of `GROUP`, or `None` if the local coordinator cannot describe it.
     async fn members(&self) -> Option<i64> {
         let describe = DescribeGroups {
             groups: vec![GROUP.into()],
@@ -242,7 +253,8 @@ impl Registry {
                     let mut excerpt = None;
                     let attempt = match self.execute(&caller, &request, Some(sender)).await {
                         Ok(executed) => {
-                            // A broker of release 0.5 would pass an excerpt on to its client.
+                            // A broker of release 0.5 would pass an excerpt on to its client, so
+                            // only a broker that asks for excerpts gets one.
                             let keeps = line.get("keepsExcerpts").is_some();
                             if let Some(shown) = executed.shown.filter(|_| keeps) {
                                 excerpt = shown.excerpt().await;
@@ -264,12 +276,14 @@ impl Registry {
     }
 }
 
+/// Encodes a message from its JSON line and the parts of its body.
 fn join(line: &Json, body: &[&[u8]]) -> Bytes {
     let mut message = format!("{line}\n").into_bytes();
     body.iter().for_each(|it| message.extend_from_slice(it));
     message.into()
 }
 
+/// Decodes a message into its JSON line and its body.
 fn split(mut message: Bytes) -> Option<(Json, Bytes)> {
     const LINE_BYTES_MAX: usize = 64 << 10;
     let end = message
@@ -281,6 +295,7 @@ fn split(mut message: Bytes) -> Option<(Json, Bytes)> {
     Some((line, message))
 }
 
+/// Decodes the caller and the request that `forward` has encoded.
 fn read_request(line: &Json, body: Bytes) -> Option<(Caller, Request)> {
     let text = |key| line.text_at(key).map(str::to_owned);
     let mut principal = Principal::new(text("kind")?, text("name")?);
@@ -301,7 +316,7 @@ fn read_request(line: &Json, body: Bytes) -> Option<(Caller, Request)> {
     ))
 }
 
-/// An excerpt precedes the body of the response.
+/// Encodes the answer to a forwarded request. An excerpt precedes the body of the response.
 fn write_attempt(attempt: Attempt, excerpt: Option<Excerpt>) -> Bytes {
     let (error, is_uncertain) = match attempt {
         Ok(response) => {

@@ -34,7 +34,7 @@ use barnabas_security::session::Caller;
 /// How long a request is repeated. It covers the detection of a failed broker.
 const PATIENCE: Duration = Duration::from_secs(15);
 const COMMIT_TIMEOUT: Duration = Duration::from_secs(5);
-/// How long another broker is awaited if there is a way to do without it.
+/// How long to wait for another broker when the request can also be served without it.
 pub(crate) const SHORT_WAIT: Duration = Duration::from_millis(250);
 const RETRY_DELAY_MAX: Duration = Duration::from_millis(200);
 /// The number of threads for requests without a body. Requests with a body can take a second, so
@@ -67,17 +67,24 @@ pub struct Registry {
     /// Held from the snapshot of a request that may write until its commit.
     pub(crate) turn: tokio::sync::Mutex<()>,
     pub(crate) committed: Mutex<Option<Committed>>,
+    /// The records of single schemas and deletions that the leader has sent, for `fallback`.
     pub(crate) excerpts: Mutex<KeptExcerpts>,
+    /// The state from which schemas are served while the leader does not respond.
     pub(crate) fallback: Arc<tokio::sync::Mutex<Option<Fallback>>>,
+    /// Limit the blocking threads for requests without a body (index 0) and with one (index 1).
     pub(crate) threads: [Arc<Semaphore>; 2],
+    /// Whether the registry was started or has needed its topic. Until then it ignores metadata
+    /// changes.
     pub(crate) is_used: AtomicBool,
+    /// The store of the most recent load, for metrics.
     store: Arc<Mutex<Weak<Store>>>,
+    /// The number of responses by HTTP status.
     responses: Mutex<BTreeMap<u16, u64>>,
 }
 
 /// Why an attempt has given no response.
 pub(crate) enum Setback {
-    /// Nothing has changed. The error counts if no later attempt succeeds.
+    /// Nothing has changed. The client gets this error if no later attempt succeeds.
     NotExecuted(Error),
     /// The request may have had its effect.
     Uncertain(Error),
@@ -167,7 +174,8 @@ impl Registry {
         self.links.metadata.borrow().image.clone()
     }
 
-    /// The future is boxed, so that only this crate compiles it.
+    /// Serves an HTTP request through the leader, or from local records if the leader is slow. The
+    /// future is boxed, so that only this crate compiles it.
     pub fn serve<'a>(
         self: &'a Arc<Self>,
         caller: &'a Caller,
@@ -188,6 +196,8 @@ impl Registry {
         })
     }
 
+    /// Executes or forwards a request until it gets a response. `last_error` is set to the latest
+    /// failure, which the caller returns after its timeout.
     async fn repeat(
         self: &Arc<Self>,
         caller: &Caller,

@@ -7,7 +7,8 @@ use crate::subjects::annotations::{RULE_FIELDS, RULE_LISTS};
 use barnabas_schemas::json::Json;
 use barnabas_schemas::limits::shortened;
 
-/// Refuses annotations in a request that would keep typed clients from reading any list with them.
+/// Checks the types in the metadata and the rule set, which are the members `keys` of `body`. If a
+/// wrong type were stored, clients with typed models could not decode any list that includes it.
 pub(super) fn check(body: &Json, keys: [&str; 2]) -> Result<()> {
     let metadata = body.get(keys[0]);
     let rule_set = body.get(keys[1]);
@@ -18,6 +19,7 @@ pub(super) fn check(body: &Json, keys: [&str; 2]) -> Result<()> {
     let is_object = |it: &Json| it.as_object().is_some();
     let has_objects = |it: &Json| it.as_array().is_some_and(|it| it.iter().all(is_object));
     let is_kind = |it: &Json| matches!(it.as_str(), Some("TRANSFORM" | "CONDITION"));
+    // Fails if the member `key` of `parent` exists and `fits` rejects it.
     let member = |parent: Option<&Json>, key, fits: &dyn Fn(&Json) -> bool, expected| {
         if parent.and_then(|it| it.get(key)).is_none_or(fits) {
             Ok(())

@@ -1,4 +1,5 @@
-//! One request with what it may use, and its result.
+//! The types through which a route reads its HTTP request and the registry state, and returns its
+//! result.
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -70,10 +71,11 @@ pub(crate) trait Permissions {
 
     fn has_topic(&self, topic: &str) -> bool;
 
-    /// Logs a decision that decides a request.
+    /// Logs an ACL decision on which the outcome of a request depends.
     fn log(&self, _operation: Operation, _topic: &str, _decision: Decision) {}
 }
 
+/// Everything besides the request itself that its execution depends on.
 #[derive(Clone, Copy)]
 pub(crate) struct Environment<'a> {
     pub(crate) state: &'a State,
@@ -84,6 +86,8 @@ pub(crate) struct Environment<'a> {
     pub(crate) default_level: Level,
 }
 
+/// The result of a successful request: its response body, and the records that must be committed
+/// before that is sent.
 #[derive(Debug, Default)]
 pub(crate) struct Done {
     pub(crate) body: String,
@@ -108,6 +112,7 @@ impl Done {
         }
     }
 
+    /// Marks the response as one that returns this version, so that other brokers may cache it.
     pub(super) fn showing(self, (subject, version): (&str, &Version)) -> Self {
         Self {
             shown: Some((subject.to_owned(), version.number)),
@@ -115,6 +120,7 @@ impl Done {
         }
     }
 
+    /// The result of a request that writes `records`; `change` is its entry in the audit log.
     pub(super) fn changing(body: Json, records: Vec<Record>, change: Change) -> Self {
         Self {
             records,
@@ -124,10 +130,12 @@ impl Done {
     }
 }
 
+/// One request during its execution.
 pub(super) struct Call<'a> {
     pub(super) state: &'a State,
     pub(super) lost_ids_max: i32,
     pub(super) default_level: Level,
+    /// The limit on the work that this request may spend on parsing and printing schemas.
     pub(super) budget: Budget,
     pub(super) permissions: &'a dyn Permissions,
     /// The parameters by name. A list looks some of them up for each of its items, which must not
@@ -193,7 +201,7 @@ impl<'a> Call<'a> {
             .ok_or_else(Error::no_body)
     }
 
-    /// Whether a list may contain the subject.
+    /// Whether the caller may describe the subject. Unlike `authorize`, this logs nothing.
     pub(super) fn sees(&self, subject: &str) -> bool {
         self.permissions
             .on_subject(Operation::Describe, subject)
@@ -252,7 +260,8 @@ pub(super) fn parse_version(text: &str) -> Result<Option<i32>> {
     }
 }
 
-/// Removes the name of the default context. Other contexts would have ids of their own.
+/// Removes the prefix `:.:` of the default context from a subject. Refuses other contexts, which
+/// would need schema ids of their own.
 pub(super) fn unqualified(subject: &str) -> Result<&str> {
     match subject.strip_prefix(":.:").unwrap_or(subject) {
         ":." => Ok(""),

@@ -45,7 +45,8 @@ pub(super) fn test(call: &Call<'_>, subject: &str, version: Option<Option<i32>>)
     Ok(Json::object([("is_compatible", is_compatible), ("messages", messages)]).into())
 }
 
-/// The problems with the first of the `earlier` versions that has any.
+/// Checks `schema` against the `earlier` versions, which are ordered newest first. Returns messages
+/// about reserved fields and about the first incompatible version, or none if it is compatible.
 pub(super) fn problems(
     state: &State,
     schema: &Schema,
@@ -97,7 +98,8 @@ pub(super) fn problems(
     Ok(problems)
 }
 
-/// The metadata can list names that no field may have, now and in later versions.
+/// Checks the field names that the metadata property `confluent:reserved` forbids. The schema must
+/// not use one, and must keep reserving those that the latest version reserves.
 fn of_reserved_fields(
     schema: &Schema,
     annotations: &Annotations,

@@ -1,4 +1,5 @@
-//! A soft deletion hides versions, whose ids still work. Only those can be deleted permanently.
+//! Deletes versions and subjects. A soft deletion hides versions, but their ids still resolve. Only
+//! soft-deleted versions can be deleted permanently.
 
 use super::call::{Call, Done};
 use super::mode::Mode;
@@ -9,6 +10,7 @@ use crate::subjects::state::{State, Version};
 use barnabas_schemas::json::Json;
 use barnabas_security::audit::Change;
 
+/// Deletes one version of a subject, or the latest for `None`.
 pub(super) fn version(call: &Call<'_>, subject: &str, number: Option<i32>) -> Result<Done> {
     let state = call.state;
     let is_permanent = call.flag("permanent");
@@ -38,6 +40,7 @@ pub(super) fn version(call: &Call<'_>, subject: &str, number: Option<i32>) -> Re
     Ok(Done::changing(number.into(), records, change))
 }
 
+/// Deletes all versions of a subject.
 pub(super) fn subject(call: &Call<'_>, subject: &str) -> Result<Done> {
     let state = call.state;
     let is_permanent = call.flag("permanent");
@@ -78,9 +81,9 @@ pub(super) fn subject(call: &Call<'_>, subject: &str) -> Result<Done> {
     ))
 }
 
-/// Fails if another schema refers to this version, unless `goes_too` accepts its subject. A
-/// soft-deleted schema can still be read by its id, so it also prevents the permanent deletion of
-/// its references.
+/// Fails if another schema refers to this version, unless `goes_too` returns true for the subject
+/// of that schema because it is being deleted as well. A soft-deleted schema can still be read by
+/// its id, so it also prevents the permanent deletion of its references.
 pub(super) fn check_unreferenced(
     state: &State,
     (subject, number): (&str, i32),

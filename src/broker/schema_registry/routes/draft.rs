@@ -1,4 +1,5 @@
-//! The schema in the body of a request.
+//! Reads and parses a draft: the schema in the body of a request, before it is registered or looked
+//! up.
 
 use super::annotations;
 use super::call::{Call, number_at, unqualified};
@@ -13,6 +14,7 @@ use barnabas_schemas::limits::{Budget, Invalid, shortened};
 use barnabas_schemas::schema::{Age, Format, Schema};
 use barnabas_security::acl::Operation;
 
+/// The hint that is added to an error that only the stricter rules for new schemas cause.
 const WAY_OUT: &str = r#"{"validateNewSchemas": false} in the config of the subject allows this"#;
 
 pub(super) struct Draft {
@@ -88,6 +90,7 @@ impl Draft {
         !self.text.is_empty()
     }
 
+    /// Uses the schema of a stored version, for a request that has no text of its own.
     pub(super) fn take_schema_of(&mut self, content: &Content) {
         self.format = content.format().unwrap_or_default();
         self.text.clone_from(&content.text);
@@ -114,6 +117,7 @@ impl Draft {
         Ok(parsed.unwrap_or_else(|why| self.unparsed(call, &why, is_import)))
     }
 
+    /// The result for a text that the parser has refused with `why`.
     fn unparsed(&self, call: &Call<'_>, why: &Invalid, is_import: bool) -> Parsed {
         // The parsers of Protobuf differ in what they accept, so another registry may have stored a
         // text that this one cannot parse. It may be imported if it looks like a schema and all its
@@ -141,6 +145,8 @@ impl Draft {
         ))
     }
 
+    /// Parses and optionally normalizes the text. If it breaks only the stricter rules for new
+    /// schemas, parsing succeeds and the error is kept as the `flaw`.
     fn try_parse(
         &self,
         call: &Call<'_>,
@@ -175,7 +181,8 @@ impl Draft {
                 None => schema.normalized(&call.budget)?,
             };
             original = Some(std::mem::replace(&mut schema, parse(&text, Age::Stored)?));
-            // The order of Avro's references counts where one needs another without naming it.
+            // Normalizing sorts the references, but only if the schema still parses afterwards. In
+            // Avro, their order matters if one uses a type of another without referring to it.
             let mut sorted = references.clone();
             sorted.sort();
             sorted.dedup();
@@ -207,6 +214,8 @@ impl Draft {
 }
 
 impl Parsed {
+    /// Prepares the search for this schema among stored versions. `limit` is the loosest match that
+    /// counts.
     pub(super) fn wanted(&self, annotations: Annotations, limit: Match) -> Wanted<'_> {
         Wanted {
             content: self.content(annotations),
@@ -227,6 +236,8 @@ impl Parsed {
     }
 }
 
+/// Reads one reference, checks that the caller may see its subject, and resolves the version -1 to
+/// the latest.
 fn read_reference(call: &Call<'_>, json: &Json) -> Result<Reference> {
     let incomplete = || Error::invalid_schema("a reference needs a name, a subject and a version");
     let mut reference = Reference::read(json).ok_or_else(incomplete)?;

@@ -1,4 +1,8 @@
-//! Finds the version of a subject that stands for the schema of a request.
+//! Finds the version of a subject that matches the schema of a request.
+//!
+//! Schemas are compared by their *essence*, a form that omits differences without meaning. Protobuf
+//! schemas are also compared by *positions*: a serialized record names its message type by its
+//! indexes in the file, so writer and reader must number the messages alike.
 
 use std::collections::BTreeMap;
 
@@ -20,8 +24,9 @@ pub(super) enum Match {
     /// The version is what Confluent's registry stores of this Protobuf descriptor, which lacks
     /// some options. A registration needs no new version.
     Abridged,
-    /// A serializer can use its id. It has options that the serializer drops, or Java's readers get
-    /// an error for a record whose type is a nested message after a map.
+    /// A serializer can use the id of the version, although it is not equal. Either the two differ
+    /// in options that get dropped, or the positions of nested messages after a map differ in a way
+    /// that gives Java's readers an error and not a wrong message.
     Usable,
     /// Readers would take one nested message for another.
     Misleading,
@@ -31,10 +36,15 @@ pub(super) enum Match {
 /// stored versions.
 #[derive(Default)]
 pub(super) struct Forms {
+    /// The hashes of the essence, after and before any normalization.
     essences: Vec<Hash>,
+    /// The same without the options that Confluent's registry drops. Empty unless the request has a
+    /// binary descriptor.
     abridged: Vec<Hash>,
+    /// Whether the request has a Protobuf text that a serializer may have printed from generated
+    /// code.
     may_be_generated: bool,
-    /// The ways in which the sender may count its messages.
+    /// The two ways in which the sender may number its messages: as written, and as compiled.
     positions: [Positions; 2],
     /// The positions of the messages as they were sent, before any normalization.
     sent_positions: Positions,
@@ -78,6 +88,8 @@ impl Forms {
         !self.abridged.is_empty()
     }
 
+    /// How closely a stored version matches, if at all. `has_all_options` is its `HAS_ALL_OPTIONS`
+    /// mark.
     fn compare(&self, stored: &Printed, has_all_options: bool) -> Option<Match> {
         let by_meaning = if self.essences.contains(&stored.essence) {
             Match::Equal
@@ -150,10 +162,12 @@ impl Wanted<'_> {
         })
     }
 
+    /// How closely one stored version matches; `None` if it does not, or more loosely than `limit`.
     pub(super) fn compare(&self, state: &State, version: &Version) -> Option<Match> {
         let stored = &*version.content;
         let new = &self.content;
-        // Without references, equal JSON has equal words. That spares the parsing of most versions.
+        // The fingerprint is a cheap hash of the words in a text. Equal Avro or JSON schemas
+        // without references have the same one, so most versions need not be parsed.
         let has_other_words = stored.references.is_empty()
             && stored.format() != Some(Format::Protobuf)
             && stored.fingerprint != new.fingerprint;
@@ -181,7 +195,8 @@ impl Wanted<'_> {
     }
 }
 
-/// Serializers for Protobuf differ in the order of references, and in naming the built-in files.
+/// Whether the references match. A request without references matches any. For Protobuf, their
+/// order and references to built-in files are ignored, because serializers differ in both.
 fn has_references_of(stored: &Content, new: &Content) -> bool {
     let are_in = |these: &[Reference], those: &[Reference]| {
         let those = BTreeMap::from_iter(those.iter().rev().map(|it| (&it.name, it)));
@@ -200,6 +215,8 @@ fn has_references_of(stored: &Content, new: &Content) -> bool {
             && are_in(of_new, of_stored))
 }
 
+/// Whether the metadata and the rules match. If only one side has the property `confluent:version`,
+/// it is left out of the comparison, but a number in the request must be that of `version`.
 fn has_annotations_of(version: &Version, new: &Content) -> bool {
     let stored = &version.content.annotations;
     let new = &new.annotations;

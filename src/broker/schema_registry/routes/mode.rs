@@ -41,6 +41,7 @@ impl Mode {
         own.or_else(|| subject.is_none().then_some(Self::ReadWrite))
     }
 
+    /// The mode in effect: the subject's own, unless it has none or the global one overrides it.
     pub(super) fn of(state: &State, subject: Option<&str>) -> Self {
         let global = Self::own(state, None).unwrap_or(Self::ReadWrite);
         Self::own(state, subject)

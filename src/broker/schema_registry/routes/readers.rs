@@ -37,7 +37,8 @@ pub(super) fn readable_through<'a>(
     found
 }
 
-/// Adds the versions that no ACL decides about to `hidden`.
+/// Returns the first version that the caller may read directly. Versions that are neither allowed
+/// nor explicitly denied are added to `hidden`, since a readable schema may still refer to them.
 fn first_readable<'a>(
     call: &Call<'a>,
     versions: impl Iterator<Item = Named<'a>>,

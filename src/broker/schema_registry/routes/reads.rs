@@ -40,6 +40,8 @@ fn text_of(call: &Call<'_>, content: &Content) -> Result<String> {
     formatted.map_or_else(|| plain_text_of(call, content), Ok)
 }
 
+/// The stored text. A Protobuf text with the stray spaces in option values that release 0.5 stored
+/// is printed again without them.
 fn plain_text_of(call: &Call<'_>, content: &Content) -> Result<String> {
     if content.format() != Some(Format::Protobuf) {
         return Ok(content.text.clone());
@@ -50,6 +52,7 @@ fn plain_text_of(call: &Call<'_>, content: &Content) -> Result<String> {
     }
 }
 
+/// Adds the members that describe a schema to a response object.
 fn with_content(call: &Call<'_>, mut json: Json, content: &Content) -> Result<Json> {
     json.set("guid", Uuid::from_bytes(content.guid).to_string());
     json.set("schemaType", content.type_name.as_str());
@@ -77,8 +80,10 @@ fn is_listed(call: &Call<'_>, is_deleted: bool) -> bool {
     }
 }
 
+/// The subjects that start with the parameter `subjectPrefix` and that the caller may see.
 fn with_prefix<'a>(call: &'a Call<'_>) -> impl Iterator<Item = (&'a String, &'a Vec<Version>)> {
     let prefix = call.parameter("subjectPrefix").unwrap_or_default();
+    // `:*:` stands for all contexts and `:.:` for the default one, which is the only one here.
     let prefix = [":*:", ":.:"]
         .iter()
         .find_map(|it| prefix.strip_prefix(it))
@@ -186,10 +191,13 @@ pub(super) fn text(call: &Call<'_>, subject: &str, number: Option<i32>) -> Resul
     Ok(showing(call, done, (subject, found)))
 }
 
+/// Records in `done` the version that makes `named` readable for the caller, so that another broker
+/// can cache what it needs to serve the same request.
 fn showing<'a>(call: &Call<'a>, done: Done, named: Named<'a>) -> Done {
     done.showing(readable_through(call, [named].into_iter()).unwrap_or(named))
 }
 
+/// Lists the ids of the schemas that refer to a version.
 pub(super) fn referrers(call: &Call<'_>, subject: &str, number: Option<i32>) -> Result<Done> {
     let referrers = call
         .state
@@ -202,6 +210,7 @@ pub(super) fn referrers(call: &Call<'_>, subject: &str, number: Option<i32>) -> 
     Ok(Json::from_iter(call.page(listed)?).into())
 }
 
+/// Returns the newest version whose metadata has all `key` and `value` pairs of the query.
 pub(super) fn by_metadata(call: &Call<'_>, subject: &str) -> Result<Done> {
     require_subject(call, subject, call.flag("deleted"))?;
     let wanted = BTreeSet::from_iter(call.parameters("key").zip(call.parameters("value")));
@@ -263,6 +272,7 @@ pub(super) fn text_by_id(call: &Call<'_>, id: i32) -> Result<Done> {
     Ok(Done::text(text_of(call, content)?).showing(through))
 }
 
+/// The subjects and versions that have this id and that the caller may see.
 fn visible_uses<'a>(call: &Call<'a>, id: i32) -> Result<Vec<(&'a str, &'a Version)>> {
     visible(call, id)?;
     Ok(call

@@ -17,6 +17,7 @@ use barnabas_schemas::json::Json;
 use barnabas_security::acl::Operation;
 use barnabas_security::audit::Change;
 
+/// Finds the version of `subject` that matches the schema in the request, without registering it.
 pub(super) fn look_up(call: &Call<'_>, subject: &str) -> Result<Done> {
     let state = call.state;
     let with_deleted = call.flag("deleted");
@@ -42,7 +43,8 @@ pub(super) fn look_up(call: &Call<'_>, subject: &str) -> Result<Done> {
                 .find_in(state, subject, with_deleted)
         })
     };
-    // `apply` and the console ask whether a registration would change anything.
+    // The `apply` command and the console set `exact` to ask whether a registration would change
+    // anything, so it matches as strictly as a registration does.
     let Some(found) = find(if call.flag("exact") {
         Match::Abridged
     } else {
@@ -67,6 +69,7 @@ fn inherited(state: &State, subject: &str, draft: &Draft, config: &Config) -> An
     config.defaults().merged(&own).merged(&config.overrides())
 }
 
+/// Returns the version of `subject` that matches the request, or registers a new one.
 pub(super) fn register(call: &Call<'_>, subject: &str) -> Result<Done> {
     let state = call.state;
     let mut draft = Draft::read(call)?;
@@ -107,6 +110,8 @@ pub(super) fn register(call: &Call<'_>, subject: &str) -> Result<Done> {
     } else {
         inherited(state, subject, &draft, &config)
     };
+    // A request that names a version, or metadata with `confluent:version`, gets the new version
+    // number stored in that property. The search for an existing version leaves it out.
     let is_numbered = !is_import && (draft.version.is_some() || annotations.version().is_some());
     let unnumbered = if is_numbered {
         annotations.with_version(None)
@@ -148,6 +153,8 @@ pub(super) fn register(call: &Call<'_>, subject: &str) -> Result<Done> {
     )
 }
 
+/// Returns the live version that makes this registration unnecessary. It must match `wanted`, and
+/// have the version and the id that the request names, if any.
 fn existing<'a>(
     state: &'a State,
     subject: &'a str,
@@ -166,6 +173,8 @@ fn existing<'a>(
     found.filter(|it| draft.id.is_none_or(|id| id == it.id))
 }
 
+/// Checks that the mode allows the registration. A request must name an id in import mode, and must
+/// not otherwise.
 fn check_mode(call: &Call<'_>, subject: &str, mode: Mode, draft: &Draft) -> Result<()> {
     mode.check_writable(Some(subject))?;
     match (mode == Mode::Import, draft.id) {
@@ -182,6 +191,8 @@ fn check_mode(call: &Call<'_>, subject: &str, mode: Mode, draft: &Draft) -> Resu
     }
 }
 
+/// Returns the content to store, after checking that the schema is valid as a new version and
+/// compatible with the earlier ones.
 fn checked(
     call: &Call<'_>,
     subject: &str,
@@ -208,6 +219,8 @@ fn checked(
     Ok(parsed.content(annotations))
 }
 
+/// Builds the records and the response for a new version. Without a given `id`, it reuses the id of
+/// an identical schema, or else takes the next free one.
 fn add(
     call: &Call<'_>,
     subject: &str,

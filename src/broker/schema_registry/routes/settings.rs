@@ -12,7 +12,7 @@ use barnabas_schemas::level::{Level, Policy};
 use barnabas_security::acl::Operation;
 use barnabas_security::audit::Change;
 
-/// The name of the level in records and in responses to GET, and that in PUT.
+/// The key of the compatibility level in records and in responses to GET. PUT uses `LEVEL_IN_PUT`.
 const LEVEL: &str = "compatibilityLevel";
 const LEVEL_IN_PUT: &str = "compatibility";
 const POLICY: &str = "compatibilityPolicy";
@@ -25,6 +25,8 @@ const OVERRIDES: [&str; 2] = ["overrideMetadata", "overrideRuleSet"];
 pub(super) struct Config(Json);
 
 impl Config {
+    /// Merges the default level, the global config and the subject's own, with later ones taking
+    /// precedence. A global `alias` is not inherited.
     pub(super) fn of(call: &Call<'_>, subject: Option<&str>) -> Self {
         let state = call.state;
         let mut merged = Json::object([(LEVEL, call.default_level.name().into())]);
@@ -91,7 +93,7 @@ pub(super) fn config(call: &Call<'_>, subject: Option<&str>) -> Result<Done> {
     Ok(config.into())
 }
 
-/// A field that is missing stays as it is, and one that is null is removed.
+/// Updates the config. A field that is missing stays as it is, and one that is null is removed.
 pub(super) fn set_config(call: &Call<'_>, subject: Option<&str>) -> Result<Done> {
     let state = call.state;
     let body = call.body()?;
@@ -114,7 +116,8 @@ pub(super) fn set_config(call: &Call<'_>, subject: Option<&str>) -> Result<Done>
     annotations::check(&body, DEFAULTS)?;
     annotations::check(&body, OVERRIDES)?;
     if let Some(target) = body.text_at("alias").filter(|it| !it.is_empty()) {
-        // An alias also redirects the deletions of other users.
+        // An alias also redirects other users' deletions to its target, so setting one needs the
+        // permission for that target.
         call.authorize(Operation::AlterConfigs, Some(unqualified(target)?))?;
     }
     Mode::of(state, subject).check_writable(subject)?;
@@ -135,7 +138,7 @@ pub(super) fn set_config(call: &Call<'_>, subject: Option<&str>) -> Result<Done>
     ))
 }
 
-/// Returns `None` for an unknown field.
+/// Validates one setting and returns the value to store, or `None` if the key is unknown.
 fn checked_setting(key: &str, value: &Json) -> Result<Option<Json>> {
     let (is_valid, expected) = match key {
         _ if FLAGS.contains(&key) => (value.as_bool().is_some(), "a boolean"),
@@ -214,7 +217,8 @@ pub(super) fn set_mode(call: &Call<'_>, subject: Option<&str>) -> Result<Done> {
                 "Cannot import since found existing subjects; force=true allows it",
             ));
         }
-        // The import may bring other schemas for the same versions.
+        // The import may bring other schemas under the same version numbers, so the soft-deleted
+        // versions are removed permanently.
         records.push(delete::highest_id(state));
         for (name, number) in state.deleted_versions(subject) {
             call.authorize(Operation::Delete, Some(&name))?;

@@ -10,14 +10,15 @@ use barnabas_schemas::schema::{Age, Import, Schema};
 
 const IMPORTS_MAX: usize = 1000;
 
-/// All schemas that these references lead to, each after those that it needs. Of two with the same
-/// name, the first counts, which also ends a circle.
+/// Resolves references transitively, and returns each schema after those that it needs. If two
+/// references have the same name, only the first is followed, which also breaks cycles.
 pub(super) fn imports<'a>(
     state: &'a State,
     references: &'a [Reference],
 ) -> Result<Vec<Import<'a>>, Invalid> {
     let mut imports = Vec::new();
     let mut names = HashSet::new();
+    // The stack of a depth-first search: each import with its references that are still unvisited.
     let mut open = vec![(None, references.iter())];
     while let Some((_, unvisited)) = open.last_mut() {
         let Some(Reference {
@@ -77,6 +78,7 @@ pub(super) fn parse(state: &State, content: &Content, budget: &Budget) -> Result
     )
 }
 
+/// Computes the hashes and message positions by which a schema is compared with others.
 pub(super) fn printed_of(schema: &Schema, budget: &Budget) -> Result<Printed, Invalid> {
     let essence = hash(&schema.essence(budget)?);
     let protobuf = schema.as_protobuf();
@@ -94,6 +96,7 @@ pub(super) fn printed_of(schema: &Schema, budget: &Budget) -> Result<Printed, In
     })
 }
 
+/// Returns `printed_of` for a stored schema, or `None` if it cannot be parsed.
 pub(super) fn printed<'a>(state: &State, content: &'a Content) -> Option<&'a Printed> {
     // The result is cached, also if the text cannot be parsed. A missing reference may still be
     // imported, so in that case nothing is cached.

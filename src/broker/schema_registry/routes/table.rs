@@ -10,6 +10,8 @@ use barnabas_schemas::json::Json;
 use barnabas_schemas::schema::Format;
 use barnabas_security::acl::Operation::{self, AlterConfigs, Delete, Describe, Write};
 
+/// Returns the decoded path segments and the query. A leading `/contexts/.`, the default context,
+/// is removed.
 fn split(request: &Request) -> (Vec<String>, &str) {
     let (path, query) = request
         .target
@@ -87,7 +89,8 @@ pub(crate) fn execute(environment: Environment<'_>, request: &Request) -> Result
     let (path, query) = split(request);
     let call = &Call::new(environment, query, &request.body);
     let method = request.method.as_str();
-    // Another context has other schemas under the same ids.
+    // Refuse a `subject` parameter that names another context, where the same id would mean another
+    // schema.
     call.parameters("subject")
         .try_for_each(|it| unqualified(it).map(drop))?;
     match &Vec::from_iter(path.iter().map(String::as_str))[..] {
@@ -134,6 +137,7 @@ fn get(method: &str, read: impl FnOnce() -> Result<Done>) -> Result<Done> {
     }
 }
 
+/// Routes the requests under `/subjects/SUBJECT`; `rest` has the remaining path segments.
 fn of_subject(call: &Call<'_>, method: &str, subject: &str, rest: &[&str]) -> Result<Done> {
     let of_version = |version| subject_of_version(call, subject, version);
     let subject = |operation| aliased(call, subject, operation);
@@ -164,13 +168,14 @@ fn of_subject(call: &Call<'_>, method: &str, subject: &str, rest: &[&str]) -> Re
     }
 }
 
+/// Routes the requests under `/config` and `/mode`; `kind` is that first path segment.
 fn of_settings(call: &Call<'_>, method: &str, kind: &str, subject: Option<&str>) -> Result<Done> {
     let subject = subject
         .map(unqualified)
         .transpose()?
         .filter(|it| !it.is_empty());
     match method {
-        // The settings of any subject show the global ones.
+        // The global settings need no permission, because the settings of any subject reveal them.
         "GET" if subject.is_none() => {}
         "GET" => call.authorize(Describe, subject)?,
         "PUT" | "DELETE" => call.authorize(AlterConfigs, subject)?,
@@ -202,7 +207,8 @@ fn aliased(call: &Call<'_>, subject: &str, operation: Operation) -> Result<Strin
     Ok(alias.to_owned())
 }
 
-/// A caller that may not see a subject may still read some of its versions by their numbers.
+/// Authorizes the read of one version, and returns the subject to read from. A caller that may not
+/// see the subject may still read some of its versions by number (see `readers`).
 fn subject_of_version(call: &Call<'_>, subject: &str, version: &str) -> Result<String> {
     let name = unqualified(subject)?;
     let number = parse_version(version)
@@ -216,6 +222,7 @@ fn subject_of_version(call: &Call<'_>, subject: &str, version: &str) -> Result<S
     }
 }
 
+/// Checks that a subject name may be stored.
 fn check_new(subject: &str) -> Result<&str> {
     if subject.contains(char::is_control) {
         Err(Error::invalid_subject(

@@ -31,6 +31,7 @@ pub(crate) struct Annotations {
 }
 
 impl Annotations {
+    /// Reads and normalizes the annotations from the two named members of `json`.
     pub(crate) fn read(json: &Json, [metadata, rule_set]: [&str; 2]) -> Self {
         let read = |key| json.get(key).map(|it| tidy(it, key)).unwrap_or_default();
         Self {
@@ -76,6 +77,7 @@ impl Annotations {
         self.property(VERSION)?.parse().ok()
     }
 
+    /// Returns a copy with the property `confluent:version` set, or removed for `None`.
     pub(crate) fn with_version(&self, version: Option<i32>) -> Self {
         let mut metadata = self.metadata.as_object().cloned().unwrap_or_default();
         let mut properties = metadata
@@ -104,7 +106,8 @@ impl Annotations {
             .flatten()
     }
 
-    /// Passes the bytes that count for the GUID, in the order of Confluent's registry.
+    /// Passes to `add` the bytes that are hashed into the schema's GUID, in the order that
+    /// Confluent's registry uses.
     pub(crate) fn digest(&self, add: &mut dyn FnMut(&[u8])) {
         if self.metadata != Json::Null {
             add(&[1]);
@@ -129,6 +132,7 @@ fn digest_members(json: &Json, keys: &[&str], add: &mut dyn FnMut(&[u8])) {
         .for_each(|it| digest_texts(it, add));
 }
 
+/// Passes all strings and object keys in `json` to `add`, depth first.
 fn digest_texts(json: &Json, add: &mut dyn FnMut(&[u8])) {
     add(json.as_str().unwrap_or_default().as_bytes());
     json.as_array()
@@ -141,6 +145,8 @@ fn digest_texts(json: &Json, add: &mut dyn FnMut(&[u8])) {
     }
 }
 
+/// Merges `later` into `earlier`. Objects are merged by key, arrays by the `name` of their items,
+/// and any other value is replaced.
 fn merge_member(earlier: &mut Json, later: &Json) {
     match (earlier, later) {
         (Json::Object(earlier), Json::Object(later)) => earlier.extend(Object::clone(later)),
@@ -160,6 +166,7 @@ fn is_empty(json: &Json) -> bool {
 }
 
 /// Normalizes a value: removes empty members, and sorts maps and sets. Clients differ in both.
+/// `key` is the name of the member that holds the value, which determines whether it is a map.
 fn tidy(json: &Json, key: &str) -> Json {
     match json {
         Json::Object(members) => {

@@ -28,20 +28,27 @@ pub(crate) struct Content {
     pub text: String,
     pub references: Vec<Reference>,
     pub annotations: Annotations,
+    /// The MD5 hash of the text, the references and the annotations, which the API shows as a UUID.
     pub guid: Hash,
+    /// A cheap hash of the text that finds candidates for equality without parsing.
     pub fingerprint: u64,
     /// The hashes of the text as it is printed here; `None` if it cannot be parsed. A schema is
     /// parsed only when it is a candidate for a request, so that loading is quick.
     pub printed: OnceLock<Option<Printed>>,
 }
 
+/// What is derived from a parsed schema in order to compare it with others.
 #[derive(Clone, Debug)]
 pub(crate) struct Printed {
+    /// The hash of the text as this registry prints it.
     pub canonical: Hash,
+    /// The hash of the essence, a form that omits differences without meaning.
     pub essence: Hash,
     /// The essence of the text that Java's serializer makes of a Protobuf schema.
     pub of_serializer: Hash,
+    /// How a Protobuf schema numbers its messages.
     pub positions: Positions,
+    /// Whether a serializer may have printed this Protobuf text from generated code.
     pub may_be_generated: bool,
 }
 

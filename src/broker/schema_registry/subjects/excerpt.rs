@@ -1,5 +1,6 @@
-//! A few records of the topic, with which another broker can serve a schema without the leader, or
-//! knows that it is deleted. A broker keeps a limited amount of them.
+//! An excerpt is a few records of `_schemas` that the leader sends to another broker. It lets that
+//! broker serve one schema without the leader, or stop serving one that was deleted. A broker keeps
+//! excerpts up to a memory limit.
 
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::sync::Arc;
@@ -13,7 +14,8 @@ use barnabas_schemas::json::Json;
 
 /// The largest size of an excerpt, which is enough for the largest schema with several references.
 const BYTES_MAX: usize = 4 << 20;
-/// The room for further subjects with the same id, through which other users may read it.
+/// The most bytes for the records of other subjects with the same id. They are included because
+/// other users may have access to the schema through those subjects.
 const OTHER_USES_BYTES_MAX: usize = 64 << 10;
 /// The memory of a kept excerpt besides its records.
 const OVERHEAD_BYTES: usize = 256;
@@ -88,6 +90,8 @@ impl Excerpt {
         })
     }
 
+    /// Encodes the topic id, the offset, the schema id, and each key and value with its length. -1
+    /// stands for no id and for a null value.
     pub(crate) fn encode(&self) -> Vec<u8> {
         let mut out = self.topic.0.0.to_vec();
         out.put_i64(self.end_offset);
@@ -136,8 +140,8 @@ fn size_of_record(record: &Record) -> usize {
 /// The offset of an excerpt, and the number of its arrival.
 type Position = (i64, u64);
 
-/// The excerpts of one topic. The oldest go first, so a deletion outlasts the schemas that it
-/// removes.
+/// The excerpts of one topic. The oldest are evicted first, so a deletion outlasts the schemas that
+/// it removes.
 #[derive(Default)]
 pub(crate) struct KeptExcerpts {
     topic: Option<TopicId>,
@@ -150,6 +154,8 @@ pub(crate) struct KeptExcerpts {
 }
 
 impl KeptExcerpts {
+    /// Adds an excerpt in place of an older one with the same id, and evicts the oldest ones until
+    /// all fit into `bytes_max`. An excerpt of another topic id discards all earlier ones.
     pub(crate) fn keep(&mut self, excerpt: Excerpt, bytes_max: usize) {
         if self.topic != Some(excerpt.topic) {
             *self = Self {
@@ -196,7 +202,7 @@ impl KeptExcerpts {
     }
 }
 
-/// Adds the excerpts that are newer than a state with the records before `end_offset`.
+/// Applies the excerpts that are newer than `state`, which has the records below `end_offset`.
 pub(crate) fn apply_newer(state: &mut State, end_offset: i64, excerpts: &[Arc<Excerpt>]) {
     let newer = excerpts.iter().filter(|it| it.end_offset > end_offset);
     for record in newer.flat_map(|it| &it.records) {

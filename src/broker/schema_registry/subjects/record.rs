@@ -21,7 +21,8 @@ pub(crate) enum Key {
     DeleteSubject(String),
     /// Soft-deleted versions are forgotten.
     ClearSubject(Option<String>),
-    /// Outlasts the schema with that id, so that no other schema gets it.
+    /// Stores the highest id given out. It outlasts the schema with that id, so that the id is
+    /// never reused.
     HighestId,
     Noop,
 }

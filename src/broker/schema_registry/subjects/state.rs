@@ -1,4 +1,4 @@
-//! Subjects, ids and settings, as the records of the topic leave them.
+//! The subjects, schema ids and settings that result from applying the records of `_schemas`.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
@@ -9,6 +9,7 @@ use crate::subjects::record::{Key, Record};
 use barnabas_schemas::json::{Json, Object};
 use barnabas_schemas::schema::Format;
 
+/// The members of a schema record that `Version` interprets.
 const KNOWN_FIELDS: [&str; 9] = [
     "subject",
     "version",
@@ -32,6 +33,7 @@ pub(crate) struct Version {
     pub other_fields: Vec<(String, Json)>,
 }
 
+/// The schema that an id stands for.
 #[derive(Debug)]
 pub(crate) struct Registered {
     pub content: Arc<Content>,
@@ -44,12 +46,16 @@ pub(crate) struct State {
     /// The versions of each subject, in order. No list is empty.
     pub subjects: BTreeMap<String, Vec<Version>>,
     pub ids: HashMap<i32, Registered>,
+    /// Pairs of a GUID and an id; the next field has those of a fingerprint. Both find the ids of a
+    /// schema by its content.
     by_guid: BTreeSet<(Hash, i32)>,
     by_fingerprint: BTreeSet<(u64, i32)>,
     referrers: BTreeSet<Referrer>,
+    /// The config of each subject. Here and in `modes`, the key `None` has the global one.
     configs: HashMap<Option<String>, Object>,
     modes: HashMap<Option<String>, String>,
-    /// The bytes of keys that older or other registries have written in another way.
+    /// For each key, the other byte sequences in which older or other registries have written it.
+    /// Deleting the key needs a tombstone for each.
     spellings: HashMap<Key, Vec<Vec<u8>>>,
     pub highest_id: i32,
 }
@@ -73,7 +79,7 @@ impl Referrer {
     }
 }
 
-/// Why a record has no effect, or not the whole.
+/// Why a record was skipped, or applied only in part.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Oddity {
     UnknownKey,
@@ -150,6 +156,7 @@ impl Version {
 
 // Records.
 impl State {
+    /// Applies one record of the topic. A record without a value deletes its key.
     pub(crate) fn apply(&mut self, record: &Record) -> Result<(), Oddity> {
         let parse = |bytes| Json::parse_stored(str::from_utf8(bytes).ok()?).ok();
         let json = parse(&record.key).ok_or(Oddity::UnknownKey)?;
@@ -177,6 +184,8 @@ impl State {
         }
     }
 
+    /// Tracks a key that is encoded differently from ours, until a tombstone with the same bytes
+    /// removes it.
     fn note_spelling(&mut self, key: &Key, record: &Record) {
         if record.key != key.encode() {
             let spellings = self.spellings.entry(key.clone()).or_default();
@@ -188,11 +197,11 @@ impl State {
         }
     }
 
-    /// Returns `None` for a value that lacks a member.
+    /// Applies a record that has a value. Returns `None` if the value lacks a required member.
     fn set(&mut self, key: Key, value: Json) -> Option<Result<(), Oddity>> {
         match key {
             Key::Schema(subject, number) => {
-                // Even an id whose schema cannot be read is taken.
+                // The id counts as taken even if its schema cannot be read.
                 self.highest_id = self.highest_id.max(value.get("id")?.as_number()?);
                 return Some(self.add_version(subject, Version::read(number, &value)?));
             }
@@ -230,6 +239,8 @@ impl State {
         }
     }
 
+    /// Adds or replaces a version. If its id already stands for another schema, the version keeps
+    /// its own content, the id keeps the first, and an error reports that.
     fn add_version(&mut self, subject: String, mut version: Version) -> Result<(), Oddity> {
         self.remove_version(&subject, version.number);
         let id = version.id;
@@ -260,6 +271,7 @@ impl State {
         is_same.then_some(()).ok_or(Oddity::SecondSchemaOfId)
     }
 
+    /// Removes a version, and its id if no other version has that.
     fn remove_version(&mut self, subject: &str, number: i32) {
         let Some(versions) = self.subjects.get_mut(subject) else {
             return;
@@ -341,6 +353,7 @@ impl State {
             .collect()
     }
 
+    /// The subjects and versions that have this schema id.
     pub(crate) fn uses(
         &self,
         id: i32,
@@ -378,6 +391,7 @@ impl State {
             .map(|it| it.1)
     }
 
+    /// The ids of the schemas that refer to this version.
     pub(crate) fn referrers(
         &self,
         subject: &str,
