@@ -9,8 +9,11 @@ use std::fmt::{Display, Write};
 
 use crate::limits::{Budget, Invalid, deeper, shortened};
 
+/// The most problems that one comparison reports.
 const PROBLEMS_MAX: usize = 100;
 
+/// The result of a step of a comparison. It is an error only if a limit was exceeded;
+/// incompatibilities are collected in the `Comparison`.
 pub(crate) type Compared = Result<(), Invalid>;
 /// The addresses of a reader's and a writer's part.
 type Pair = (usize, usize);
@@ -19,13 +22,18 @@ pub(crate) struct Comparison<'a> {
     pub(crate) budget: &'a Budget,
     /// What the reader and the writer are called: "new" and "old", or the reverse.
     roles: [&'static str; 2],
+    /// The position within the schemas, for messages.
     path: String,
     depth: usize,
     problems: Vec<String>,
+    /// The number of broken rules, including those that are not reported in `problems`.
     failures: usize,
-    /// Whether only the verdict is wanted.
+    /// Whether this is inside `would_pass`, which needs only the verdict and no messages.
     is_trial: bool,
+    /// The pairs that were found compatible, or are being compared.
     compatible: HashSet<Pair>,
+    /// The same pairs in the order of insertion, so that a failure can remove those that were added
+    /// after it began.
     compatible_in_order: Vec<Pair>,
     /// Each failed pair, and whether its problems are reported.
     failed: HashMap<Pair, bool>,
@@ -87,6 +95,7 @@ impl<'a> Comparison<'a> {
             .push(format!("{{errorType:'{rule}', description:'{text}'}}"));
     }
 
+    /// Notes a broken rule at `part` below the current path.
     pub(crate) fn fail_at(&mut self, part: &str, rule: &str, description: &str) -> Compared {
         self.at(&part, |it| {
             it.fail(rule, description, &"");
@@ -94,7 +103,7 @@ impl<'a> Comparison<'a> {
         })
     }
 
-    /// Compares below one more part of the path.
+    /// Runs `compare` with `part` appended to the path.
     pub(crate) fn at(
         &mut self,
         part: &dyn Display,
@@ -136,7 +145,8 @@ impl<'a> Comparison<'a> {
         passes
     }
 
-    /// Compares two parts unless their verdict is known.
+    /// Runs `compare` for two parts, unless their verdict is known. A pair that has failed only in
+    /// a trial is compared again, so that its problems are reported.
     pub(crate) fn once<T>(
         &mut self,
         (reader, writer): (&T, &T),
@@ -169,7 +179,8 @@ impl<'a> Comparison<'a> {
         Ok(())
     }
 
-    /// Each recursion of a comparison goes through here.
+    /// Runs `compare` one level deeper. Every recursion goes through here, so that its depth is
+    /// limited.
     pub(crate) fn nested(&mut self, compare: impl FnOnce(&mut Self) -> Compared) -> Compared {
         self.budget.spend(1)?;
         self.depth = deeper(self.depth)?;

@@ -7,7 +7,8 @@ pub struct Import<'a> {
     pub text: &'a str,
 }
 
-/// A stored schema may be older than some rules, such as those for names and defaults.
+/// Whether a schema is being registered or is already stored. A stored one is parsed more
+/// leniently, since it may predate rules such as those for names and defaults.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Age {
     New,

@@ -23,15 +23,17 @@ impl fmt::Display for SchemaId {
     }
 }
 
-/// Returns the schema, and what `Schema::decode` needs. The id is in `header` if there is one, and
-/// otherwise in front of the data.
+/// Splits a key or a value into its schema id and the bytes that `Schema::decode` needs. The id is
+/// in `header` if there is one, and otherwise in front of the data. A first byte of 0 announces a
+/// numeric id, and 1 a GUID.
 pub fn split(header: Option<&[u8]>, data: &[u8]) -> Option<(SchemaId, Vec<u8>)> {
     let (id, rest) = match header.unwrap_or(data).split_first()? {
         (0, rest) => {
             let (id, rest) = rest.split_first_chunk()?;
             (SchemaId::Id(i32::from_be_bytes(*id)), rest)
         }
-        // Too much other data begins with this byte.
+        // A GUID is recognized only in a header, because too much other data begins with the byte
+        // 1.
         (1, rest) if header.is_some() => {
             let (guid, rest) = rest.split_first_chunk()?;
             (SchemaId::Guid(*guid), rest)

@@ -1,5 +1,6 @@
 //! JSON that keeps the order of keys and the text of numbers, which both are part of the identity of
-//! a schema. It is printed as Jackson prints it, and of equal keys the last value counts.
+//! a schema. It is printed as Java's Jackson prints it. If a key is repeated, the last value
+//! counts.
 
 use std::fmt::{self, Write};
 
@@ -50,7 +51,8 @@ impl Json {
         Parser::parse(text, false, PARTS_MAX)
     }
 
-    /// A record has more values than the requests that made it, so only its size limits them.
+    /// Parses a record of `_schemas` without the limit on the number of values. A record can have
+    /// more values than the requests from which it was made.
     pub fn parse_stored(text: &str) -> Result<Self, Invalid> {
         Ok(Parser::parse(text, false, usize::MAX)?)
     }
@@ -118,6 +120,8 @@ impl Json {
         self.rewritten(true, &|it| Self::Number(it.to_owned()))
     }
 
+    /// Returns a copy in which `number` has converted the text of each number, with sorted keys if
+    /// `sorts_keys` is set.
     pub(crate) fn rewritten(&self, sorts_keys: bool, number: &dyn Fn(&str) -> Self) -> Self {
         match self {
             Self::Number(text) => number(text),
@@ -264,7 +268,9 @@ pub(crate) fn position(text: &str, at: usize) -> String {
 
 struct Parser<'a> {
     text: &'a str,
+    /// The byte offset of the next character.
     at: usize,
+    /// How many more values the text may have.
     values_left: usize,
     allows_comments: bool,
 }
@@ -307,6 +313,7 @@ impl<'a> Parser<'a> {
         }
     }
 
+    /// Consumes the next token if it is `token`, and returns whether it was.
     fn skip(&mut self, token: u8) -> bool {
         let is_next = self.next_token() == Some(token);
         self.at += usize::from(is_next);
@@ -385,7 +392,8 @@ impl<'a> Parser<'a> {
                     self.at += 1;
                     return Ok(text);
                 }
-                // A stored schema is full of these. The quote is copied with the text after it.
+                // Escaped quotes are frequent in stored schemas, so they have a fast path: the
+                // quote is copied with the text after it.
                 [b'\\', b'"', ..] => {
                     start = self.at + 1;
                     self.at += 2;
@@ -411,6 +419,7 @@ impl<'a> Parser<'a> {
         }
     }
 
+    /// Consumes one `\uXXXX` escape, and returns its UTF-16 code unit.
     fn code_unit(&mut self) -> Option<u16> {
         let digits = self.rest().strip_prefix("\\u")?.get(..4)?;
         let unit = u16::from_str_radix(digits, 16).ok();

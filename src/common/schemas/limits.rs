@@ -7,6 +7,7 @@ pub(crate) const DEPTH_MAX: usize = 300;
 /// The values in one JSON text, or the tokens in one Protobuf file.
 pub(crate) const PARTS_MAX: usize = 200_000;
 pub(crate) const NAME_BYTES_MAX: usize = 1024;
+/// The steps in one budget.
 const STEPS: usize = 4_000_000;
 /// The most that is quoted of a name or a value in a message.
 const QUOTE_CHARS_MAX: usize = 200;
@@ -26,7 +27,8 @@ pub(crate) fn invalid<T>(why: impl Into<String>) -> Result<T, Invalid> {
     Err(Invalid::Other(why.into()))
 }
 
-/// The steps that are left for one request. A step is about one comparison or 8 bytes of memory.
+/// The work that one request may still do, so that a hostile schema cannot exhaust time or memory.
+/// It is counted in steps; a step is about one comparison or 8 bytes of memory.
 pub struct Budget(Cell<usize>);
 
 impl Budget {
@@ -34,6 +36,7 @@ impl Budget {
         Self::times(1)
     }
 
+    /// A budget that is `count` times the usual one.
     pub fn times(count: usize) -> Self {
         Self(Cell::new(count * STEPS))
     }
@@ -49,12 +52,13 @@ impl Budget {
             .ok_or_else(|| Invalid::Other("it is too complex to be checked".to_owned()))
     }
 
+    /// Charges for reading or storing `text`.
     pub(crate) fn spend_on(&self, text: &str) -> Result<(), Invalid> {
         self.spend(1 + text.len() / 8)
     }
 }
 
-/// The depth one level further in.
+/// Returns `depth + 1`, or fails if that exceeds `DEPTH_MAX`.
 pub(crate) fn deeper(depth: usize) -> Result<usize, Invalid> {
     if depth < DEPTH_MAX {
         Ok(depth + 1)
@@ -73,7 +77,7 @@ pub(crate) fn check_name_length(name: &str) -> Result<(), Invalid> {
     Ok(())
 }
 
-/// The beginning of a client's text, for a message.
+/// Truncates a client's text for quoting in an error message.
 pub fn shortened(text: &str) -> String {
     match text.char_indices().nth(QUOTE_CHARS_MAX) {
         Some((end, _)) => format!("{}...", &text[..end]),
@@ -81,7 +85,8 @@ pub fn shortened(text: &str) -> String {
     }
 }
 
-/// The most JSON that a record of this size may turn into. Names and defaults take no room in it.
+/// The most bytes of JSON that this record may be decoded to. The factor is large because field
+/// names and defaults take no room in the binary encoding.
 pub(crate) fn output_bytes_max(record: &[u8]) -> usize {
     (1 << 20) + 100 * record.len()
 }

@@ -6,7 +6,7 @@ use crate::json::Json;
 use crate::limits::{Invalid, shortened};
 
 pub(crate) struct Mismatch {
-    /// From the value outwards.
+    /// The steps from the root to the value, innermost first.
     path: Vec<String>,
     /// The predicate of a sentence about the value.
     why: String,
@@ -14,6 +14,7 @@ pub(crate) struct Mismatch {
     pub(crate) is_fatal: bool,
 }
 
+/// The result of checking a value against its schema.
 pub(crate) type Fit<T = ()> = Result<T, Mismatch>;
 
 pub(crate) fn mismatch<T>(why: impl Display) -> Fit<T> {
@@ -35,10 +36,12 @@ pub(crate) fn expected<T>(what: impl Display, found: &Json) -> Fit<T> {
     mismatch(format_args!("must be {what}, not {found}"))
 }
 
+/// Adds the field `name` to the path of a mismatch.
 pub(crate) fn in_field<T>(name: &str, fit: Fit<T>) -> Fit<T> {
     fit.map_err(|it| it.within(format!(".{}", shortened(name))))
 }
 
+/// Adds an array index to the path of a mismatch.
 pub(crate) fn in_item<T>(index: usize, fit: Fit<T>) -> Fit<T> {
     fit.map_err(|it| it.within(format!("[{index}]")))
 }
@@ -49,7 +52,8 @@ impl Mismatch {
         self
     }
 
-    /// Of several alternatives, the user has probably meant the one that fails furthest in.
+    /// The length of the path. Of several alternatives that fail, the user has probably meant the
+    /// one with the deepest mismatch.
     pub(crate) fn depth(&self) -> usize {
         self.path.len()
     }

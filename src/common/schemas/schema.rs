@@ -84,12 +84,12 @@ impl Schema {
         Some(it)
     }
 
-    /// The text that is stored. It is the same with any spaces and comments.
+    /// The text that is stored. It does not depend on the whitespace and comments of the input.
     pub fn canonical(&self) -> &str {
         &self.canonical
     }
 
-    /// The canonical text, which is also the same in any order that has no meaning.
+    /// The canonical text, with everything sorted whose order has no meaning.
     pub fn normalized(&self, budget: &Budget) -> Result<String, Invalid> {
         match &self.parsed {
             Parsed::Avro(it) => avro::print(it, avro::Style::Normalized, budget),
@@ -98,8 +98,8 @@ impl Schema {
         }
     }
 
-    /// A text that is equal for schemas of which a subject has only one. For Avro, it does not depend
-    /// on whether references are written out.
+    /// A text by which a subject recognizes a schema that it already has. For Avro, it does not
+    /// depend on whether references are written out.
     pub fn essence(&self, budget: &Budget) -> Result<String, Invalid> {
         match &self.parsed {
             Parsed::Avro(it) => avro::print(it, avro::Style::Essence, budget),
@@ -108,7 +108,8 @@ impl Schema {
         }
     }
 
-    /// The text for the parameter `format` of a request, if this kind of schema knows that value.
+    /// The text for the parameter `format` of a request, or `None` if this kind of schema has no
+    /// such format.
     pub fn formatted(&self, format: &str, budget: &Budget) -> Result<Option<String>, Invalid> {
         match (&self.parsed, format.to_ascii_lowercase().as_str()) {
             (Parsed::Avro(it), "resolved") => {
@@ -140,6 +141,7 @@ impl Schema {
         Ok(problems)
     }
 
+    /// The problems of this schema as the reader of data from `writer`.
     fn problems_reading(
         &self,
         writer: &Self,
@@ -180,7 +182,8 @@ impl Schema {
         }
     }
 
-    /// Whether serializers name subjects after this record of the schema.
+    /// Whether `full_name` is a record name of this schema, as serializers use it in subject names:
+    /// the Avro root type, the JSON `title`, or any Protobuf message of the file.
     pub fn has_record(&self, full_name: &str) -> bool {
         match &self.parsed {
             Parsed::Avro(it) => it.root_name() == Some(full_name),
@@ -209,7 +212,8 @@ impl Schema {
         }
     }
 
-    /// The reverse of [`Self::decode`]. For Protobuf, `message` chooses another one than the first.
+    /// The reverse of `decode`. For Protobuf, `message` names the message type; the default is the
+    /// first.
     pub fn encode(&self, text: &str, message: Option<&str>) -> Result<Vec<u8>, Invalid> {
         let value = Json::parse(text)?;
         let budget = &Budget::new();
@@ -236,8 +240,8 @@ impl Schema {
 /// A hash of the words of a schema, without their order and number. Another registry may have printed
 /// a schema in another way; this finds the candidates for its text without parsing them all.
 pub fn fingerprint(text: &str) -> u64 {
-    // A start does this for each schema, and hashes are quicker to sort than words. A collision only
-    // adds a candidate.
+    // This runs for every schema when the registry loads, and hashes are quicker to sort than
+    // words. A collision only adds a candidate.
     let hasher = FixedState::default();
     let words = text
         .as_bytes()
@@ -253,7 +257,8 @@ pub fn fingerprint(text: &str) -> u64 {
     hasher.hash_one(hashes)
 }
 
-/// Whether printers differ in writing this word.
+/// Whether one printer may write this word where another omits it, so that the fingerprint must
+/// ignore it.
 fn is_implied(word: &[u8]) -> bool {
     matches!(
         word,

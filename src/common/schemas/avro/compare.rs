@@ -1,5 +1,7 @@
 //! Whether a reader can read all that a writer can write, by the rules of Java's
 //! `SchemaCompatibility`. Logical types are ignored there.
+//!
+//! In messages, `Comparison::fail` fills in the words READER, WRITER, PATH and DETAIL.
 
 use indexmap::IndexMap;
 
@@ -15,6 +17,7 @@ pub(crate) fn compare(it: &mut Comparison<'_>, reader: &Avro, writer: &Avro) -> 
     pair.types(it, &reader.types[reader.root], &writer.types[writer.root])
 }
 
+/// The reader's and the writer's schema in a comparison.
 #[derive(Clone, Copy)]
 struct Pair<'a> {
     reader: &'a Avro,
@@ -24,6 +27,7 @@ struct Pair<'a> {
 }
 
 impl<'a> Pair<'a> {
+    /// Reports a broken rule, with the name of the enclosing field if there is one.
     fn fail(self, it: &mut Comparison<'_>, rule: &str, why: &str, detail: &dyn std::fmt::Display) {
         match self.field {
             Some(field) => {
@@ -34,6 +38,8 @@ impl<'a> Pair<'a> {
         }
     }
 
+    /// Compares a type of the reader with one of the writer. Every branch of a writer's union must
+    /// be readable.
     fn types(self, it: &mut Comparison<'_>, reader: &'a Type, writer: &'a Type) -> Compared {
         let readers = &self.reader.types;
         let writers = &self.writer.types;
@@ -75,6 +81,7 @@ impl<'a> Pair<'a> {
         }
     }
 
+    /// Reports a failure unless some branch of the reader's union can read `writer`.
     fn any_branch(self, it: &mut Comparison<'_>, branches: &[usize], writer: &'a Type) -> Compared {
         for branch in branches.iter().map(|it| &self.reader.types[*it]) {
             if it.would_pass(|it| it.nested(|it| self.types(it, branch, writer)))? {
@@ -86,6 +93,7 @@ impl<'a> Pair<'a> {
         Ok(())
     }
 
+    /// Compares two records, two enums or two fixed types: first their names, then their contents.
     fn named(self, it: &mut Comparison<'_>, reader: &'a Named, writer: &'a Named) -> Compared {
         // In Java, an alias without a namespace does not count for a type with one.
         let has_alias = reader.aliases.contains(&writer.name)
@@ -116,6 +124,7 @@ impl<'a> Pair<'a> {
         })
     }
 
+    /// Compares the sizes of two fixed types, or the symbols of two enums.
     fn values(self, it: &mut Comparison<'_>, reader: &Body, writer: &Body) -> Compared {
         match (reader, writer) {
             (Body::Fixed(read), Body::Fixed(written)) if read != written => it.at(&"size", |it| {
@@ -153,6 +162,8 @@ impl<'a> Pair<'a> {
         }
     }
 
+    /// Compares a field of the reader with the writer's field of the same name or alias. Without
+    /// one, the reader needs a default.
     fn field(
         self,
         it: &mut Comparison<'_>,
@@ -188,6 +199,7 @@ impl<'a> Pair<'a> {
     }
 }
 
+/// Whether Avro's schema resolution converts the `written` primitive type to the `read` one.
 fn is_promoted(written: &str, read: &str) -> bool {
     matches!(
         (written, read),

@@ -23,7 +23,7 @@ pub(crate) fn decode(avro: &Avro, data: &[u8], purpose: Purpose) -> Result<Strin
     };
     let root = &avro.types[avro.root];
     match root.keyword() {
-        // The serializers write these without a length.
+        // Confluent's serializers write a top-level `bytes` value without a length.
         "bytes" => decoder.bytes(root, data.len())?,
         _ => decoder.value(avro.root, 0)?,
     }
@@ -59,6 +59,7 @@ impl<'a> Decoder<'a> {
         read_zigzag(&mut self.data).ok_or_else(too_short)
     }
 
+    /// Reads a length or an index, which must not be negative.
     fn count(&mut self) -> Result<usize, Invalid> {
         usize::try_from(self.long()?).or_else(|_| invalid("a length or an index is negative"))
     }
@@ -121,7 +122,8 @@ impl<'a> Decoder<'a> {
         let text = match name {
             "boolean" => (self.take_array()? != [0]).to_string(),
             "int" | "long" => self.long()?.to_string(),
-            // The way through text keeps the digits of a `float` few.
+            // Converting through text keeps the shortest digits. A cast to `f64` would print 0.1 as
+            // 0.10000000149011612.
             "float" => {
                 let digits = f32::from_le_bytes(self.take_array()?).to_string();
                 double(digits.parse().unwrap_or(f64::NAN)).to_string()
@@ -151,6 +153,8 @@ impl<'a> Decoder<'a> {
         }
     }
 
+    /// Prints an array or a map. Avro encodes both as blocks, each with a count of items, and ends
+    /// them with a count of 0. `item` decodes one item.
     fn blocks(
         &mut self,
         [open, close]: [char; 2],
@@ -164,7 +168,8 @@ impl<'a> Decoder<'a> {
                 return self.write(close);
             }
             if count < 0 {
-                // The size of the block.
+                // A negative count is followed by the size of the block in bytes, which is not
+                // needed here.
                 self.long()?;
             }
             for _ in 0..count.unsigned_abs() {
@@ -182,6 +187,7 @@ fn decimal(of: &Type, bytes: &[u8]) -> Option<String> {
     }
     let scale = of.properties.get("scale");
     let scale = usize::from(scale.map_or(Some(0), |it| it.as_number::<u8>())?);
+    // The bytes are a big-endian two's complement number, which is sign-extended to 128 bits.
     let mut wide = [if *bytes.first()? < 0x80 { 0 } else { 0xff }; 16];
     wide[16_usize.checked_sub(bytes.len())?..].copy_from_slice(bytes);
     let number = i128::from_be_bytes(wide);

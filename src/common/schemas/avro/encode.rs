@@ -1,5 +1,7 @@
 //! Writes Avro's binary encoding of the JSON that `decode` prints. A union also takes the form
 //! `{"BRANCH": value}` of Avro's own JSON encoding, and a missing field gets its default.
+//!
+//! Work is charged to a `Budget`, which limits the steps of one request.
 
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
@@ -12,7 +14,7 @@ use crate::json::{Json, Object};
 use crate::limits::{Budget, deeper, shortened};
 use crate::mismatch::{Fit, Mismatch, expected, in_field, in_item, mismatch};
 
-/// The most names that a message lists.
+/// The most names that an error message lists.
 const LISTED_MAX: usize = 12;
 
 pub(crate) fn encode(avro: &Avro, value: &Json, budget: &Budget) -> Fit<Vec<u8>> {
@@ -24,7 +26,7 @@ pub(crate) fn encode(avro: &Avro, value: &Json, budget: &Budget) -> Fit<Vec<u8>>
     };
     let root = &avro.types[avro.root];
     if root.keyword() == "bytes" {
-        // The serializers write these without a length.
+        // Confluent's serializers write a top-level `bytes` value without a length.
         return encoder.bytes(root, value, None);
     }
     encoder.value(avro.root, value, 0)?;
@@ -35,7 +37,8 @@ struct Encoder<'a> {
     avro: &'a Avro,
     budget: &'a Budget,
     out: Vec<u8>,
-    /// In a default, each byte is a character, and a union takes its first branch that fits.
+    /// Whether the current value is the default of a field. In a default, bytes are written as one
+    /// character each and not in base64, and a union takes its first branch that fits.
     is_in_default: bool,
 }
 
@@ -44,6 +47,7 @@ impl Encoder<'_> {
         write_zigzag(count as i64, &mut self.out);
     }
 
+    /// Writes bytes preceded by their length.
     fn sized(&mut self, bytes: &[u8]) -> Fit {
         self.budget.spend(bytes.len() / 8)?;
         self.count(bytes.len());
@@ -124,6 +128,8 @@ impl Encoder<'_> {
         Ok(())
     }
 
+    /// Writes the index of the best branch for `value`, followed by the value. Branches are tried
+    /// in the order of `rank`.
     fn union(&mut self, branches: &[TypeId], value: &Json, depth: usize) -> Fit {
         self.budget.spend(branches.len())?;
         let types = Vec::from_iter(branches.iter().map(|it| &self.avro.types[*it]));
@@ -140,6 +146,8 @@ impl Encoder<'_> {
                 .enumerate()
                 .map(|(at, it)| (rank_of(it), at, value)),
         );
+        // An object with one member may be the form `{"BRANCH": value}`. That reading is tried
+        // first if the union has several branches besides null, and last otherwise.
         if let Some((name, inner)) = value
             .as_object()
             .filter(|it| it.len() == 1)
@@ -161,7 +169,9 @@ impl Encoder<'_> {
         let mut chosen = None;
         let mut failures = Vec::new();
         for (rank, index, value) in candidates {
-            // Two records or enums can have the same form and opposite meanings.
+            // After a branch has fitted, only named types of the same rank are still tried. Two
+            // records or enums can have the same form and opposite meanings, so a second fit is an
+            // error.
             if chosen.is_some_and(|(best, _)| {
                 best != rank || self.is_in_default || types[index].named().is_none()
             }) {
@@ -187,6 +197,8 @@ impl Encoder<'_> {
         if chosen.is_some() {
             return Ok(());
         }
+        // Report the error of the branch that the user has probably meant: the only one besides
+        // null, or the one that failed deepest inside the value.
         let is_only = failures.len() == 1;
         match failures.into_iter().max_by_key(Mismatch::depth) {
             Some(why) if is_only || why.depth() > 0 => Err(why),
@@ -238,6 +250,7 @@ impl Encoder<'_> {
         Ok(())
     }
 
+    /// Converts a value to the contents of a `bytes` or `fixed`. `size` is the length of a `fixed`.
     fn bytes(&self, of: &Type, value: &Json, size: Option<usize>) -> Fit<Vec<u8>> {
         self.budget.spend(size.unwrap_or(0) / 8)?;
         let bytes: Option<Vec<u8>> = value.as_str().and_then(|text| {
@@ -249,7 +262,8 @@ impl Encoder<'_> {
         });
         let bytes = bytes.filter(|it| size.is_none_or(|size| it.len() == size));
         if logical_type(of) == Some("decimal") && !self.is_in_default {
-            // `decode` prints a longer one in Base64.
+            // `decode` prints a decimal of more than 128 bits in base64, so that form is accepted
+            // for those.
             let is_long = |it: &Vec<u8>| {
                 it.len() > size_of::<i128>()
                     && value.as_str().is_some_and(|it| it.parse::<f64>().is_err())
@@ -270,7 +284,8 @@ fn logical_type(of: &Type) -> Option<&str> {
     of.properties.get("logicalType")?.as_str()
 }
 
-/// Of the branches that fit, a value takes the one that keeps it best.
+/// The order in which the branches of a union are tried, lowest first. It prefers the types that
+/// preserve a value best, such as an integer to a `double`, and a `double` to a `float`.
 fn rank(of: &Type, value: &Json) -> u8 {
     let needs_defaults = matches!(
         (of.named().map(|it| &it.body), value),
@@ -296,6 +311,7 @@ fn one_of<'a>(mut names: impl Iterator<Item = &'a str>) -> String {
     )
 }
 
+/// Reads a finite number, or one of the strings that stand for the other values.
 fn float<T: std::str::FromStr + Copy>(value: &Json, is_finite: fn(T) -> bool) -> Option<T> {
     match value.as_str() {
         Some(text @ ("NaN" | "Infinity" | "-Infinity")) => text.parse().ok(),
@@ -303,15 +319,18 @@ fn float<T: std::str::FromStr + Copy>(value: &Json, is_finite: fn(T) -> bool) ->
     }
 }
 
-/// A decimal is never rounded.
+/// Encodes a decimal as its unscaled value in big-endian two's complement, padded to `size` if that
+/// is given. A value that would need rounding is refused.
 fn decimal(of: &Type, value: &Json, size: Option<usize>) -> Fit<Vec<u8>> {
     let attribute = |name| of.properties.get(name).and_then(Json::as_number::<u32>);
     let scale = attribute("scale").unwrap_or(0);
+    // An `i128` can hold every 38-digit number.
     let precision = attribute("precision").unwrap_or(38).min(38);
     if let Json::Number(text) | Json::String(text) = value
         && let Some(number) =
             unscaled(text, scale).filter(|it| it.unsigned_abs() < 10_u128.pow(precision))
     {
+        // Leading bytes that only repeat the sign bit are dropped.
         let unused = (number.leading_zeros().max(number.leading_ones()) as usize - 1) / 8;
         let digits = &number.to_be_bytes()[unused..];
         if let Some(padding) = size.unwrap_or(digits.len()).checked_sub(digits.len()) {
@@ -324,6 +343,8 @@ fn decimal(of: &Type, value: &Json, size: Option<usize>) -> Fit<Vec<u8>> {
     )
 }
 
+/// Returns the number in `text` multiplied by 10 to the power of `scale`, if that is an integer
+/// that fits.
 fn unscaled(text: &str, scale: u32) -> Option<i128> {
     let (mantissa, exponent) = text.split_once(['e', 'E']).unwrap_or((text, "0"));
     let (whole, fraction) = mantissa.split_once('.').unwrap_or((mantissa, ""));

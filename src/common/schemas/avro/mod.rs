@@ -1,4 +1,4 @@
-//! Avro schemas, with the text and the verdicts of Java's library.
+//! Avro schemas, printed and compared as Java's Avro library does.
 //!
 //! - `model`: the types of a schema.
 //! - `parse`, `print`: from and to text.

@@ -1,4 +1,5 @@
-//! The types of an Avro schema. They refer to each other by their numbers, since they can be recursive.
+//! The types of an Avro schema. They refer to each other by their indexes in `Avro::types`, since
+//! they can be recursive.
 
 use indexmap::{IndexMap, IndexSet};
 
@@ -48,6 +49,7 @@ pub(super) enum Body {
 }
 
 pub(super) struct Field {
+    /// The type of the field.
     pub(super) of: TypeId,
     pub(super) doc: Option<String>,
     pub(super) default: Option<Json>,
@@ -87,6 +89,7 @@ impl Avro {
 }
 
 impl Name {
+    /// Qualifies `name` with `namespace`, unless it has a namespace of its own.
     pub(super) fn new(name: &str, namespace: &str) -> Self {
         match name.rsplit_once('.').unwrap_or((namespace, name)) {
             ("", short) => Self(short.to_owned()),

@@ -10,6 +10,7 @@ use crate::context::{Age, Import};
 use crate::json::{Json, Object};
 use crate::limits::{Budget, Invalid, check_name_length, deeper, invalid, shortened};
 
+/// The attributes that the specification defines for types. Others are kept as properties.
 const OF_TYPES: [&str; 10] = [
     "type",
     "name",
@@ -22,6 +23,7 @@ const OF_TYPES: [&str; 10] = [
     "values",
     "size",
 ];
+/// The attributes that the specification defines for fields.
 const OF_FIELDS: [&str; 6] = ["name", "type", "doc", "default", "order", "aliases"];
 const ORDERS: [&str; 3] = ["ascending", "descending", "ignore"];
 
@@ -52,13 +54,15 @@ pub(crate) fn parse(
 struct Parser<'a> {
     avro: Avro,
     defined: HashMap<String, TypeId>,
-    /// The places of the types that are used and not yet defined.
+    /// The ids of the placeholders for types that are used but not yet defined.
     awaited: IndexMap<String, TypeId>,
+    /// Whether the stricter rules for new schemas apply. They never do for imports.
     age: Age,
     budget: &'a Budget,
 }
 
 impl Parser<'_> {
+    /// Parses one schema text, and returns its outermost type.
     fn document(&mut self, text: &str) -> Result<TypeId, Invalid> {
         self.budget.spend_on(text)?;
         let first = self.avro.types.len();
@@ -77,6 +81,7 @@ impl Parser<'_> {
         self.avro.types.len() - 1
     }
 
+    /// Parses a type in any of its JSON forms. `namespace` is that of the enclosing named type.
     fn any(&mut self, json: &Json, namespace: &str) -> Result<TypeId, Invalid> {
         self.budget.spend(16)?;
         let kind = match json {
@@ -106,6 +111,7 @@ impl Parser<'_> {
         Ok(self.add(kind, other_attributes(json, &OF_TYPES)))
     }
 
+    /// Resolves a type name. An unknown name gets a placeholder, which `define` fills in later.
     fn find(&mut self, name: &str, namespace: &str) -> Result<TypeId, Invalid> {
         if let Some(kind) = primitive(name) {
             return Ok(self.add(kind, Object::default()));
@@ -145,6 +151,7 @@ impl Parser<'_> {
         check_name_length(name)
     }
 
+    /// Parses a record, an enum or a fixed type. `outer` is the enclosing namespace.
     fn named(&mut self, json: &Json, keyword: &str, outer: &str) -> Result<TypeId, Invalid> {
         let name = self.name(
             text_at(json, "name")?,
@@ -174,6 +181,7 @@ impl Parser<'_> {
         self.define(json, name, body, properties)
     }
 
+    /// Adds a named type, or fills in its placeholder. A second definition must equal the first.
     fn define(
         &mut self,
         json: &Json,
@@ -322,7 +330,8 @@ impl Parser<'_> {
         }
     }
 
-    /// The rules that need all names defined.
+    /// Checks the rules that need all names to be defined: the branches of a union, and in a new
+    /// schema the defaults of fields.
     fn check(&self, checked: &Type) -> Result<(), Invalid> {
         if let Kind::Union(branches) = &checked.kind {
             let mut names = HashSet::new();
@@ -358,6 +367,7 @@ impl Parser<'_> {
         Ok(())
     }
 
+    /// Whether `value` is a valid default for the type `of`.
     fn is_value_of(&self, of: TypeId, value: &Json, depth: usize) -> Result<bool, Invalid> {
         self.budget.spend(1)?;
         let of = &self.avro.types[of];
@@ -420,6 +430,7 @@ fn primitive(name: &str) -> Option<Kind> {
         .map(Kind::Primitive)
 }
 
+/// An error that quotes the JSON in which it was found.
 fn mistake(json: &Json, what: &str) -> Invalid {
     Invalid::Other(format!("{what} in {}", shortened(&json.to_string())))
 }
@@ -455,13 +466,15 @@ fn aliases_of(json: &Json) -> Result<IndexSet<String>, Invalid> {
         .ok_or_else(|| mistake(json, "an alias is not a string"))
 }
 
+/// The members of `json` whose keys are not in `defined`.
 fn other_attributes(json: &Json, defined: &[&str]) -> Object {
     let members = json.as_object().into_iter().flatten();
     let others = members.filter(|it| !defined.contains(&it.0.as_str()));
     others.map(|it| (it.0.clone(), as_in_java(it.1))).collect()
 }
 
-/// Java keeps a number with a fraction or an exponent as a `double`.
+/// Rewrites numbers as Java prints them. It keeps a number with a fraction or an exponent as a
+/// `double`.
 fn as_in_java(value: &Json) -> Json {
     value.rewritten(false, &|text| match text.parse() {
         Ok(number) if text.contains(['.', 'e', 'E']) => double(number),
@@ -470,7 +483,7 @@ fn as_in_java(value: &Json) -> Json {
     })
 }
 
-/// The text of `Double.toString`.
+/// Formats a number as Java's `Double.toString` does. NaN and the infinities become JSON strings.
 pub(super) fn double(number: f64) -> Json {
     if !number.is_finite() {
         return number.to_string().replace("inf", "Infinity").into();

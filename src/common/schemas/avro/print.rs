@@ -35,12 +35,14 @@ pub(crate) fn print(avro: &Avro, style: Style, budget: &Budget) -> Result<String
 struct Printer<'a> {
     avro: &'a Avro,
     style: Style,
+    /// The named types that are printed as a name only, because they are already defined.
     printed: HashSet<TypeId>,
     budget: &'a Budget,
 }
 
 impl Printer<'_> {
-    /// `depth` is that of the JSON, so that the result can be parsed again.
+    /// Prints any type. `namespace` is the enclosing one. `depth` counts the nesting of the JSON,
+    /// so that the result stays within the limit of the parser.
     fn any(&mut self, id: TypeId, namespace: &str, depth: usize) -> Result<Json, Invalid> {
         let it = &self.avro.types[id];
         let mut object = Object::default();
@@ -84,6 +86,8 @@ impl Printer<'_> {
         Ok(object.into())
     }
 
+    /// Adds the attributes of a record, an enum or a fixed type to `object`. `outer` is the
+    /// enclosing namespace.
     fn named(
         &mut self,
         object: &mut Object,
@@ -111,6 +115,8 @@ impl Printer<'_> {
                 put(object, "type", is_error.then_some("error"));
                 let mut printed = Vec::new();
                 for (field_name, field) in fields {
+                    // A field's type is two levels deeper: in the array `fields`, and in the
+                    // field's object.
                     let of = self.any(field.of, name.namespace(), deeper(deeper(depth)?)?)?;
                     printed.push(self.field(field_name, field, of));
                 }
@@ -151,7 +157,7 @@ impl Printer<'_> {
     fn properties(&self, object: &mut Object, properties: &Object) {
         let mut properties = properties.clone();
         if matches!(self.style, Style::Normalized | Style::Essence) {
-            // Confluent's registry puts those of a logical type first.
+            // Confluent's registry puts the properties of a logical type first.
             let first = ["logicalType", "precision", "scale"];
             let is_logical = properties.contains_key(first[0]);
             let rank = |key: &str| !(is_logical && first.contains(&key));
@@ -170,6 +176,7 @@ fn put(object: &mut Object, key: &str, value: impl Into<Json>) {
     }
 }
 
+/// The name as it is written inside `namespace`: short if that is unambiguous, and otherwise full.
 fn relative<'a>(name: &'a Name, namespace: &str) -> &'a str {
     const COMPLEX: [&str; 6] = ["record", "enum", "array", "map", "union", "fixed"];
     let is_keyword = PRIMITIVES.contains(&name.short()) || COMPLEX.contains(&name.short());

@@ -2,7 +2,7 @@
 
 use crate::comparison::{Compared, Comparison};
 
-/// A keyword, and the name of its rules.
+/// A keyword, and the prefix of the error types that are reported for it.
 pub(super) type Keyword = (&'static str, &'static str);
 
 pub(super) const OF_STRINGS: &[Keyword] =
@@ -28,6 +28,7 @@ pub(super) type Bounds = Vec<(Keyword, f64)>;
 
 pub(super) const ADDED: &str = "READER has the keyword at PATH, and WRITER has not";
 
+/// Reports each bound that the reader has added or tightened.
 pub(super) fn compare(it: &mut Comparison<'_>, reader: &Bounds, writer: &Bounds) -> Compared {
     for &((keyword, rule), read) in reader {
         let is_upper = rule.contains("MAX");
@@ -47,6 +48,7 @@ pub(super) fn compare(it: &mut Comparison<'_>, reader: &Bounds, writer: &Bounds)
     Ok(())
 }
 
+/// Reports a `multipleOf` of the reader that does not divide the writer's.
 pub(super) fn compare_multiples(
     it: &mut Comparison<'_>,
     reader: Option<f64>,
@@ -63,7 +65,8 @@ pub(super) fn compare_multiples(
     it.fail_at("multipleOf", rule, why)
 }
 
-/// Decimal fractions are not exact in binary.
+/// Whether `number` is a multiple of `divisor`. It allows a small relative error, because decimal
+/// fractions are not exact in binary.
 pub(super) fn divides(divisor: f64, number: f64) -> bool {
     let quotient = number / divisor;
     divisor == number || (quotient - quotient.round()).abs() < quotient.abs() * 1e-14

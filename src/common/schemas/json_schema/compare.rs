@@ -1,5 +1,9 @@
 //! Whether a reader's schema accepts all that a writer's does. As in Confluent's registry, this is a
 //! list of allowed changes, which compares parts of the same kind.
+//!
+//! A part is a schema or one of its subschemas. `read` always names a part of the reader, and
+//! `written` or `earlier` one of the writer. In messages, `Comparison::fail` fills in the words
+//! READER, WRITER, PATH and DETAIL.
 
 use std::collections::BTreeSet;
 use std::mem::discriminant;
@@ -26,9 +30,11 @@ pub(crate) fn compare(
             .text_at("$schema")
             .is_some_and(|it| it.contains("/draft/20")),
     };
+    // Part 0 is the root of each schema.
     pair.parts(it, 0, 0)
 }
 
+/// The parts of the reader's and the writer's schema in a comparison.
 #[derive(Clone, Copy)]
 pub(super) struct Pair<'a> {
     pub(super) readers: &'a [Part],
@@ -38,6 +44,7 @@ pub(super) struct Pair<'a> {
     is_recent: bool,
 }
 
+/// The part with this id, or its target if it is a `$ref`.
 fn resolved(parts: &[Part], id: PartId) -> &Part {
     let Kind::Reference(target) = parts[id].kind else {
         return &parts[id];
@@ -46,11 +53,13 @@ fn resolved(parts: &[Part], id: PartId) -> &Part {
 }
 
 impl Pair<'_> {
+    /// Compares one part of the reader with one of the writer.
     pub(super) fn parts(self, it: &mut Comparison<'_>, read: PartId, written: PartId) -> Compared {
         let reader = resolved(self.readers, read);
         let writer = resolved(self.writers, written);
         it.once((reader, writer), |it| {
-            // A type with further conditions, such as an enum of strings, may become one of several alternatives.
+            // A type with further conditions, such as an enum of strings, may become one of several
+            // alternatives.
             if self.is_recent
                 && matches!(
                     reader.kind,
@@ -79,7 +88,9 @@ impl Pair<'_> {
         })
     }
 
-    /// One of the two is a combination, and one of its members is enough.
+    /// Whether one side is a combination with a member that suffices for compatibility: an
+    /// alternative of the reader that accepts the writer, or a condition of the writer that the
+    /// reader accepts.
     fn fits_one_member(
         self,
         it: &mut Comparison<'_>,
@@ -119,6 +130,7 @@ impl Pair<'_> {
                 self.combinations(it, (*criterion, read), (*earlier, written))
             }
             (Kind::Not(read), Kind::Not(written)) => {
+                // The reader must exclude no more than the writer, so the two swap their roles.
                 let reverse = Self {
                     readers: self.writers,
                     writers: self.readers,
@@ -138,6 +150,7 @@ impl Pair<'_> {
         }
     }
 
+    /// Compares two of `allOf`, `anyOf` and `oneOf`, each given as its criterion and its members.
     fn combinations(
         self,
         it: &mut Comparison<'_>,
@@ -173,14 +186,15 @@ impl Pair<'_> {
         Ok(())
     }
 
-    /// How many members of the writer can each get a compatible member of the reader for themselves.
+    /// The most members of the writer that can each be paired with a different compatible member of
+    /// the reader.
     fn matched_members(
         self,
         it: &mut Comparison<'_>,
         read: &[PartId],
         written: &[PartId],
     ) -> Result<usize, Invalid> {
-        // Most members keep their position, and then the other pairs need no look.
+        // Most members keep their position. If all do, the other pairs need not be compared.
         let mut in_place = 0;
         for (read, written) in read.iter().zip(written) {
             in_place += usize::from(it.would_pass(|it| self.parts(it, *read, *written))?);
@@ -202,7 +216,8 @@ impl Pair<'_> {
     }
 }
 
-/// The size of a maximum matching in a bipartite graph, by augmenting paths.
+/// The size of a maximum matching in a bipartite graph, found with augmenting paths. `candidates`
+/// lists the neighbours of each left vertex, and `rights` is the number of right vertices.
 fn largest_matching(
     candidates: &[Vec<usize>],
     rights: usize,
@@ -229,6 +244,7 @@ fn largest_matching(
                 }
             }
         }
+        // Follow the path back from the free vertex, and match each of its edges anew.
         while let Some(right) = free
             && let Some(left) = came_from[right]
         {
@@ -239,6 +255,7 @@ fn largest_matching(
     Ok(right_of.iter().flatten().count())
 }
 
+/// Compares two strings, numbers, constants or enums. Other kinds have nothing to compare.
 fn scalars(it: &mut Comparison<'_>, reader: &Kind, writer: &Kind) -> Compared {
     const DIFFERENT: &str = "At PATH, READER has another value than WRITER";
     match (reader, writer) {
@@ -295,10 +312,13 @@ fn scalars(it: &mut Comparison<'_>, reader: &Kind, writer: &Kind) -> Compared {
     }
 }
 
+/// How a set relates to the values that it should contain.
 pub(super) enum Missing {
+    /// The set has all wanted values.
     None,
-    /// The set has some of the wanted values, and nothing else.
+    /// The set lacks some wanted values, and has no others.
     Only,
+    /// The set lacks some wanted values, and has others.
     AndOthers,
 }
 

@@ -1,5 +1,8 @@
-//! The rules for objects and arrays. What a change of their members means depends on what they allow
-//! beyond those: an open writer may have written anything under a name that the reader now defines.
+//! The compatibility rules for objects and arrays in JSON Schema.
+//!
+//! A schema is *open* if it allows members that it does not list, and *closed* otherwise. That
+//! decides what a change means: an open writer may have written anything under a name that the
+//! reader now defines. `read` names a subschema of the reader, and `written` one of the writer.
 
 use regex_lite::RegexBuilder;
 
@@ -9,7 +12,8 @@ use super::model::{ArrayRules, Kind, ObjectRules, Openness, Others, PartId};
 use crate::comparison::{Compared, Comparison};
 use crate::limits::{Budget, Invalid};
 
-/// The names of the rules for one kind of member, and whether the policy enforces them.
+/// The words from which error types and keywords are built for properties or for items, and whether
+/// the policy enforces their rules.
 #[derive(Clone, Copy)]
 struct Members {
     one: &'static str,
@@ -62,6 +66,7 @@ impl Pair<'_> {
         bounds::compare(it, &reader.bounds, &writer.bounds)
     }
 
+    /// Checks one property that the reader defines against what the writer allows under that name.
     fn property(
         self,
         it: &mut Comparison<'_>,
@@ -113,7 +118,8 @@ impl Pair<'_> {
         Ok(())
     }
 
-    /// One side lists a member, and the other has a schema for the members that it does not list.
+    /// Compares a member that one side lists with the other side's schema for unlisted members.
+    /// `change` is `ADDED` or `REMOVED`, for the error type.
     fn covered(
         self,
         it: &mut Comparison<'_>,
@@ -135,6 +141,7 @@ impl Pair<'_> {
         Ok(())
     }
 
+    /// Checks a member that only the writer lists. `others` is what the reader allows in its place.
     fn removed(
         self,
         it: &mut Comparison<'_>,
@@ -189,6 +196,7 @@ impl Pair<'_> {
         Ok(())
     }
 
+    /// Reports a reader that allows less than the writer beyond the listed members.
     fn openness(
         self,
         it: &mut Comparison<'_>,
@@ -242,6 +250,7 @@ impl Pair<'_> {
         bounds::compare(it, &reader.bounds, &writer.bounds)
     }
 
+    /// Compares position `at` of two tuples.
     fn item(
         self,
         it: &mut Comparison<'_>,
@@ -271,6 +280,8 @@ impl Pair<'_> {
 }
 
 impl Openness {
+    /// What is allowed beyond the listed members. The `unevaluated` keyword counts only if the
+    /// `additional` one allows everything.
     fn others(&self) -> Others {
         match self.additional {
             Others::Allowed => self.unevaluated,
@@ -283,6 +294,7 @@ impl ObjectRules {
     /// What is allowed under a name that is none of the properties.
     fn others_for(&self, name: &str, budget: &Budget) -> Result<Others, Invalid> {
         for (pattern, id) in &self.patterns {
+            // The pattern is compiled for each name, which the budget pays for.
             budget.spend(200 + 10 * (pattern.len() + name.len()))?;
             // A pattern with look-around or a large automaton matches nothing.
             let pattern = RegexBuilder::new(pattern).size_limit(16 << 10).build();

@@ -10,7 +10,8 @@ use url::Url;
 use crate::json::Json;
 use crate::limits::{Budget, Invalid, check_name_length};
 
-/// A value, and what it takes from the schemas around it.
+/// A JSON value within a schema, with the base URL and the draft that it inherits from the schemas
+/// around it.
 #[derive(Clone)]
 pub(super) struct Place<'a> {
     pub(super) json: &'a Json,
@@ -26,6 +27,7 @@ pub(super) enum Draft {
     Of2020,
 }
 
+/// The index of all schemas that a `$ref` can name.
 pub(super) struct Documents<'a> {
     /// By absolute address, and by the name of a reference as it is written.
     places: HashMap<String, Place<'a>>,
@@ -33,7 +35,7 @@ pub(super) struct Documents<'a> {
 }
 
 impl<'a> Documents<'a> {
-    /// Also returns the place of `root`.
+    /// Indexes `root` and its imports. Also returns the place of `root`.
     pub(super) fn new(
         root: &'a Json,
         imports: &'a [(String, Json)],
@@ -43,6 +45,7 @@ impl<'a> Documents<'a> {
             places: HashMap::new(),
             budget,
         };
+        // Relative references need some base URL, even if the schema has no `$id`.
         let nowhere =
             Url::parse("schema://registry/").map_err(|why| Invalid::Other(why.to_string()))?;
         let root = this.add(root, nowhere, Draft::Seven)?;
@@ -55,6 +58,7 @@ impl<'a> Documents<'a> {
         Ok((this, root))
     }
 
+    /// Indexes one document under `address`. `draft` applies unless it has a `$schema`.
     fn add(
         &mut self,
         json: &'a Json,
@@ -108,6 +112,7 @@ impl<'a> Documents<'a> {
         Ok(())
     }
 
+    /// Resolves `relative` against `base`; `None` if it is no valid URL.
     fn join(&self, base: &Url, relative: &str) -> Result<Option<Url>, Invalid> {
         check_name_length(relative)?;
         check_name_length(base.as_str())?;
@@ -115,7 +120,7 @@ impl<'a> Documents<'a> {
         Ok(base.join(relative).ok())
     }
 
-    /// The place of a value within `outer`.
+    /// The place of a value within `outer`. An id in the value changes its base URL.
     pub(super) fn enter(&self, outer: &Place<'a>, json: &'a Json) -> Result<Place<'a>, Invalid> {
         let mut place = Place {
             json,
@@ -130,6 +135,8 @@ impl<'a> Documents<'a> {
         Ok(place)
     }
 
+    /// Resolves the `$ref` `target` that occurs at `from`. Its fragment is empty, an anchor or a
+    /// JSON Pointer.
     pub(super) fn find(
         &self,
         from: &Place<'a>,

@@ -24,7 +24,7 @@ pub(crate) use validate::validate;
 
 use crate::limits::Invalid;
 
-/// The data is JSON already. It only has to fit in one line.
+/// Checks that the data is JSON, and joins its lines into one.
 pub(crate) fn decode(data: &[u8]) -> Result<String, Invalid> {
     serde_json::from_slice::<serde::de::IgnoredAny>(data)
         .map_err(|why| Invalid::Other(format!("it is not JSON: {why}")))?;

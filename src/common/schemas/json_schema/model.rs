@@ -20,7 +20,8 @@ pub(crate) struct JsonSchema {
 pub(super) struct Part {
     pub(super) kind: Kind,
     pub(super) has_default: bool,
-    /// Kafka Connect has written bytes with different types.
+    /// Whether `connect.type` is `bytes`. Kafka Connect has used different JSON types for bytes,
+    /// and these count as compatible.
     pub(super) is_connect_bytes: bool,
 }
 
@@ -33,6 +34,7 @@ pub(super) enum Kind {
     Reference(PartId),
     Null,
     Boolean,
+    /// The bounds of the length, and the pattern.
     String(Bounds, Option<String>),
     Number {
         is_integer: bool,
@@ -74,6 +76,8 @@ pub(super) enum Others {
     Matching(PartId),
 }
 
+/// The values of `additionalProperties` and `unevaluatedProperties`, or of their counterparts for
+/// items.
 pub(super) struct Openness {
     pub(super) additional: Others,
     pub(super) unevaluated: Others,

@@ -1,4 +1,6 @@
 //! Reads the keywords of a JSON Schema, and checks their types. Unknown keywords are allowed.
+//!
+//! The result is a list of parts: the schema and its subschemas, each with one kind.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
@@ -11,7 +13,8 @@ use crate::context::{Age, Import};
 use crate::json::{Json, Object};
 use crate::limits::{Budget, Invalid, invalid, shortened};
 
-/// Each type with its bounds and its other keywords, any of which makes a schema one of this type.
+/// Each type with its bounds and its other keywords. A schema with any of these keywords is treated
+/// as having that type, even if `type` does not list it.
 const TYPED_KEYWORDS: [(&str, &[Keyword], &[&str]); 4] = [
     ("string", bounds::OF_STRINGS, &["pattern", "format"]),
     ("number", bounds::OF_NUMBERS, &["multipleOf"]),
@@ -78,6 +81,7 @@ pub(crate) fn parse(
     })
 }
 
+/// Points each `$ref` directly at the end of its chain of references, and refuses cycles.
 fn shorten_references(parts: &mut [Part], budget: &Budget) -> Result<(), Invalid> {
     for id in 0..parts.len() {
         let mut target = id;
@@ -101,7 +105,9 @@ fn shorten_references(parts: &mut [Part], budget: &Budget) -> Result<(), Invalid
 struct Parser<'a> {
     documents: Documents<'a>,
     parts: Vec<Part>,
+    /// The part of each JSON value seen so far, by the address of the value.
     ids: HashMap<*const Json, PartId>,
+    /// The parts that have an id but are not parsed yet.
     unread: Vec<(PartId, Place<'a>)>,
     age: Age,
     budget: &'a Budget,
@@ -117,6 +123,7 @@ impl<'a> Parser<'a> {
         Ok(self.parts.len() - 1)
     }
 
+    /// Returns the id of the part at `place`, and queues it for parsing if it is new.
     fn id_of(&mut self, place: Place<'a>) -> Result<PartId, Invalid> {
         if let Some(id) = self.ids.get(&std::ptr::from_ref(place.json)) {
             return Ok(*id);
@@ -127,6 +134,7 @@ impl<'a> Parser<'a> {
         Ok(id)
     }
 
+    /// Returns the id of the subschema `json` of `outer`, and queues it for parsing if it is new.
     fn inner(&mut self, outer: &Place<'a>, json: &'a Json) -> Result<PartId, Invalid> {
         self.id_of(self.documents.enter(outer, json)?)
     }
@@ -177,6 +185,7 @@ impl<'a> Parser<'a> {
         Ok(Kind::Combined(criterion, ids?))
     }
 
+    /// Returns one kind for each condition in a schema object. A value must satisfy all of them.
     fn kinds(&mut self, place: &Place<'a>, members: &'a Object) -> Result<Vec<Kind>, Invalid> {
         let json = place.json;
         let mut kinds = Vec::new();
@@ -199,6 +208,7 @@ impl<'a> Parser<'a> {
         kinds.extend(members.get("const").map(paid).transpose()?.map(Kind::Const));
         for criterion in [Criterion::All, Criterion::Any, Criterion::One] {
             if let Some(list) = typed(json, criterion.keyword(), "an array", Json::as_array)? {
+                // Members with the same text count once.
                 let mut seen = BTreeSet::new();
                 let mut ids = Vec::new();
                 for it in list {
@@ -242,6 +252,7 @@ impl<'a> Parser<'a> {
         }
     }
 
+    /// Adds the kinds that `type` lists, and those that type-specific keywords imply.
     fn add_types(&mut self, place: &Place<'a>, kinds: &mut Vec<Kind>) -> Result<(), Invalid> {
         let json = place.json;
         let names = |it: &'a Json| {
@@ -260,7 +271,8 @@ impl<'a> Parser<'a> {
         for (name, bounds, others) in TYPED_KEYWORDS {
             let mut keywords = bounds.iter().map(|it| it.0).chain(others.iter().copied());
             let is_listed = types.contains(name) || (name == "number" && types.contains("integer"));
-            // A format beside another type, such as int64, is only a note.
+            // A format beside another type, such as int64, is only an annotation and implies no
+            // string.
             let counts =
                 |key: &str| json.get(key).is_some() && (key != "format" || types.is_empty());
             if !is_listed && keywords.any(counts) {
@@ -293,6 +305,7 @@ impl<'a> Parser<'a> {
         })
     }
 
+    /// Reads a keyword such as `additionalProperties`, which governs unlisted members.
     fn others(&mut self, place: &Place<'a>, key: &str) -> Result<Others, Invalid> {
         Ok(match place.json.get(key) {
             _ if key.starts_with("unevaluated") && place.draft < Draft::Of2019 => Others::Allowed,
@@ -352,6 +365,8 @@ impl<'a> Parser<'a> {
     }
 }
 
+/// Reads an optional keyword with `convert`. If that fails, the error says that it must be
+/// `expected`.
 fn typed<'a, T>(
     json: &'a Json,
     key: &str,
@@ -389,7 +404,7 @@ fn strings(json: &Json) -> Option<BTreeSet<String>> {
 fn bounds_of(json: &Json, keywords: &[Keyword]) -> Result<Bounds, Invalid> {
     let mut bounds = Vec::new();
     for &keyword in keywords {
-        // In draft 4, these two are booleans.
+        // In draft 4, `exclusiveMinimum` and `exclusiveMaximum` are booleans, not bounds.
         if !(keyword.0.starts_with("exclusive")
             && matches!(json.get(keyword.0), Some(Json::Bool(_))))
         {
@@ -401,7 +416,8 @@ fn bounds_of(json: &Json, keywords: &[Keyword]) -> Result<Bounds, Invalid> {
     Ok(bounds)
 }
 
-/// A text that is equal for equal values.
+/// Prints a value with sorted keys and normalized numbers, so that equal values, such as 1.0 and 1,
+/// have the same text.
 pub(super) fn comparable(value: &Json) -> String {
     let number = |text: &str| match text.parse::<f64>() {
         Ok(number) if text.contains(['.', 'e', 'E']) && number.abs() < 1e15 => number.to_string(),

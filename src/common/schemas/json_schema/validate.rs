@@ -1,6 +1,7 @@
-//! Whether a document fits a schema. `format` is only a note, as the drafts say.
+//! Validates a document against a JSON Schema. `format` is only an annotation, as the drafts say.
 //!
-//! The crates for this have no limit on their work, and any user of a broker can register a schema.
+//! No existing crate is used, because those do not limit their work, and any user of a broker can
+//! register a schema. Here each step is charged to a `Budget`.
 
 use std::cmp::Ordering;
 use std::collections::{BTreeSet, HashMap};
@@ -15,6 +16,7 @@ use crate::json::{Json, Object};
 use crate::limits::{Budget, Invalid, deeper, shortened};
 use crate::mismatch::{Fit, Mismatch, expected, in_field, in_item, mismatch};
 
+/// The largest size of a compiled regular expression.
 const PATTERN_BYTES_MAX: usize = 256 << 10;
 
 pub(crate) fn validate(schema: &JsonSchema, value: &Json, budget: &Budget) -> Fit {
@@ -29,7 +31,8 @@ pub(crate) fn validate(schema: &JsonSchema, value: &Json, budget: &Budget) -> Fi
     .map(drop)
 }
 
-/// The indexes of the members or items that a schema has evaluated.
+/// The indexes of the members or items that a schema has evaluated. `unevaluatedProperties` and
+/// `unevaluatedItems` apply to the others.
 type Evaluated = BTreeSet<usize>;
 
 struct Validator<'a> {
@@ -47,6 +50,7 @@ struct CompiledPattern {
 }
 
 impl<'a> Validator<'a> {
+    /// Validates `value` against the schema at `place`, within the limits of depth and work.
     fn check(&mut self, place: &Place<'a>, value: &Json) -> Fit<Evaluated> {
         self.budget.spend(8 + children(value).count())?;
         self.depth = deeper(self.depth)?;
@@ -55,11 +59,13 @@ impl<'a> Validator<'a> {
         fit
     }
 
+    /// Validates `value` against the subschema `schema` of `outer`.
     fn inner(&mut self, outer: &Place<'a>, schema: &'a Json, value: &Json) -> Fit<Evaluated> {
         self.check(&self.documents.enter(outer, schema)?, value)
     }
 
-    /// The outer error ends the whole check.
+    /// Like `inner`, for a subschema that may fail. An ordinary mismatch is the inner error. The
+    /// outer error is fatal, and ends the whole validation.
     fn attempt(
         &mut self,
         outer: &Place<'a>,
@@ -93,11 +99,13 @@ impl<'a> Validator<'a> {
                 &self.documents.find(place, target)?.ok_or_else(missing)?,
                 value,
             )?);
+            // Before the draft of 2019, the keywords beside a reference have no effect.
             if place.draft < Draft::Of2019 {
                 return Ok(seen);
             }
         }
-        // A bound is parsed for each value, and can have any number of digits.
+        // Charge for the numbers in the schema: a bound is parsed again for each value, and can
+        // have any number of digits.
         for member in schema.as_object().into_iter().flat_map(Object::values) {
             self.budget.spend_on(if let Json::Number(text) = member {
                 text
@@ -162,6 +170,7 @@ impl<'a> Validator<'a> {
         Ok(())
     }
 
+    /// Applies `allOf`, `anyOf`, `oneOf`, `not` and `if`, and adds what they evaluate to `seen`.
     fn combinations(&mut self, place: &Place<'a>, value: &Json, seen: &mut Evaluated) -> Fit {
         let schema = place.json;
         for member in schema.get("allOf").into_iter().flat_map(children) {
@@ -183,6 +192,8 @@ impl<'a> Validator<'a> {
                     Err(why) => failures.push(why),
                 }
             }
+            // If nothing fits, report the error of the alternative that was probably meant: the
+            // only one besides null, or the one that failed deepest inside the value.
             let is_only = failures.len() == 1;
             match (fitting, failures.into_iter().max_by_key(Mismatch::depth)) {
                 (0, Some(why)) if is_only || why.depth() > 0 => return Err(why),
@@ -220,6 +231,7 @@ impl<'a> Validator<'a> {
         Ok(())
     }
 
+    /// Checks `required`, and the keywords that apply when a certain member is present.
     fn dependencies(
         &mut self,
         place: &Place<'a>,
@@ -348,7 +360,8 @@ impl<'a> Validator<'a> {
         }
     }
 
-    /// The time of a match is at most the product of the sizes of the pattern and the text.
+    /// Whether `text` matches `pattern`. The budget is charged for the worst case, the product of
+    /// the sizes of the compiled pattern and the text.
     fn matches(&mut self, pattern: &'a str, text: &str) -> Fit<bool> {
         self.budget.spend_on(pattern)?;
         if !self.patterns.contains_key(pattern) {
@@ -362,6 +375,8 @@ impl<'a> Validator<'a> {
                     bytes,
                 ))
             };
+            // The smallest size limit with which the pattern compiles serves as an estimate of its
+            // size.
             let built = [1 << 10, 16 << 10, PATTERN_BYTES_MAX]
                 .into_iter()
                 .find_map(build);
@@ -382,7 +397,8 @@ impl<'a> Validator<'a> {
     }
 }
 
-/// Rewrites what JavaScript reads as plain characters: `\<`, `\>`, and the hyphen in `[\w-.]`.
+/// Adapts a JavaScript pattern to the Rust engine. JavaScript reads `\<`, `\>` and the hyphen in
+/// `[\w-.]` as plain characters.
 fn portable(pattern: &str) -> String {
     let mut out = String::new();
     let mut rest = pattern.chars().peekable();
@@ -398,7 +414,8 @@ fn portable(pattern: &str) -> String {
     out
 }
 
-/// A keyword that the draft of 2019 has added.
+/// The value of a keyword that was added in the draft of 2019, if the schema has that draft or a
+/// later one.
 fn recent<'a>(place: &Place<'a>, keyword: &str) -> Option<&'a Json> {
     place
         .json
@@ -406,6 +423,7 @@ fn recent<'a>(place: &Place<'a>, keyword: &str) -> Option<&'a Json> {
         .filter(|_| place.draft >= Draft::Of2019)
 }
 
+/// The items of an array; none for any other value.
 fn children(value: &Json) -> impl Iterator<Item = &Json> {
     value.as_array().into_iter().flatten()
 }
@@ -425,6 +443,7 @@ fn has_type(value: &Json, name: &str) -> bool {
     }
 }
 
+/// Checks `count` against the minimum and the maximum in `keywords`. `noun` names what is counted.
 fn count(schema: &Json, keywords: [&str; 2], count: usize, noun: &str) -> Fit {
     match keywords.map(|it| schema.get(it)?.as_number::<f64>()) {
         [Some(least), _] if (count as f64) < least => {
@@ -437,6 +456,7 @@ fn count(schema: &Json, keywords: [&str; 2], count: usize, noun: &str) -> Fit {
     }
 }
 
+/// Checks the bounds and `multipleOf`. Integers are compared exactly, and other numbers as `f64`.
 fn number(schema: &Json, value: &Json) -> Fit {
     let integers = |other: &Json| value.as_number::<i128>().zip(other.as_number::<i128>());
     let floats = |other: &Json| value.as_number::<f64>().zip(other.as_number::<f64>());

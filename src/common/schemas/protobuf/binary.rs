@@ -19,7 +19,7 @@ const BASE64: GeneralPurpose = GeneralPurpose::new(
     GeneralPurposeConfig::new().with_decode_padding_mode(DecodePaddingMode::Indifferent),
 );
 
-/// Returns `None` for a text of another kind.
+/// Returns the bytes and the descriptor in `text`, or `None` if it is not a descriptor in base64.
 pub(super) fn decode(
     text: &str,
     budget: &Budget,
@@ -41,8 +41,9 @@ pub(super) fn decode(
     Ok(Some((bytes, file)))
 }
 
-/// The file with its options as a parser leaves them. Custom options get their names from `imports`
-/// and from the file itself.
+/// Converts a compiled descriptor to the form that the text parser produces, in which all options
+/// are uninterpreted. The names of custom options are looked up in `imports` and in the file
+/// itself.
 pub(super) fn as_written(
     bytes: &[u8],
     mut file: FileDescriptorProto,
@@ -56,9 +57,10 @@ pub(super) fn as_written(
     {
         pool = DescriptorPool::global();
     } else {
-        // A mistake is found again in the text, where it has a position.
+        // Add the file to the pool, so that the options that it defines are known. An error is
+        // ignored here: it is found again in the printed text, where it has a position.
         file.source_code_info = None;
-        // The pool would interpret these without a limit on their depth.
+        // The pool would interpret these options without a limit on their depth.
         for_each_options(&mut file, &mut |_, options| options.clear());
         file.syntax.take_if(|it| it == "editions");
         let mut with_file = pool.clone();
@@ -74,7 +76,8 @@ pub(super) fn as_written(
     file.clear_field_by_name("source_code_info");
     uninterpret_within(&mut file);
     let mut file = file.transcode_to().map_err(undecodable)?;
-    // An edition is printed as proto2, which reads all of its encodings but this one.
+    // A file that uses editions is printed as proto2, which can express all of its encodings except
+    // DELIMITED.
     let mut is_delimited = false;
     for_each_options(&mut file, &mut |_, options| {
         is_delimited |= options
@@ -87,6 +90,7 @@ pub(super) fn as_written(
     Ok(file)
 }
 
+/// Applies `uninterpreted` to every options message within a descriptor.
 fn uninterpret_within(message: &mut DynamicMessage) {
     for (field, value) in message.fields_mut() {
         let values = match value {
@@ -113,6 +117,8 @@ fn uninterpret_within(message: &mut DynamicMessage) {
     }
 }
 
+/// Returns an options message in which all set fields and extensions have moved to the list
+/// `uninterpreted_option`.
 fn uninterpreted(options: &DynamicMessage) -> DynamicMessage {
     const LIST: &str = "uninterpreted_option";
     let fields = options.fields().filter(|it| it.0.name() != LIST);
@@ -136,7 +142,8 @@ fn uninterpreted(options: &DynamicMessage) -> DynamicMessage {
             });
         }
     }
-    // The list has the same number in all kinds of options.
+    // `uninterpreted_option` has the same field number in all kinds of options, so `OneofOptions`
+    // can encode it for any of them.
     let encoded = prost_types::OneofOptions {
         uninterpreted_option: list,
     }
@@ -144,6 +151,7 @@ fn uninterpreted(options: &DynamicMessage) -> DynamicMessage {
     DynamicMessage::decode(options.descriptor(), &encoded[..]).unwrap_or_else(|_| options.clone())
 }
 
+/// An uninterpreted option with this value and no name yet.
 fn option_with(value: &Value, kind: &Kind) -> UninterpretedOption {
     let mut option = UninterpretedOption::default();
     match value {

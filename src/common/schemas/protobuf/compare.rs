@@ -1,5 +1,7 @@
 //! Whether a reader can read what a writer wrote. Fields are compared by number, and messages by their
 //! names within the package.
+//!
+//! In error texts, `Comparison::fail` fills in the words READER, WRITER, PATH and DETAIL.
 
 use std::collections::{BTreeSet, HashMap};
 
@@ -29,6 +31,7 @@ pub(crate) fn compare(it: &mut Comparison<'_>, reader: &Protobuf, writer: &Proto
     messages(it, reader.messages().collect(), writer.messages().collect())
 }
 
+/// Compares each message of the writer with the reader's message of the same name.
 fn messages(
     it: &mut Comparison<'_>,
     read: Vec<MessageDescriptor>,
@@ -83,11 +86,13 @@ fn message(
     )
 }
 
+/// The declared oneof of a field. The synthetic oneof of a proto3 `optional` field does not count.
 fn oneof_of(field: &FieldDescriptor) -> Option<OneofDescriptor> {
     field.containing_oneof().filter(|it| !it.is_synthetic())
 }
 
-/// The reader keeps only one field of a oneof, so the writer must not be able to set two.
+/// Checks the fields that have moved into a oneof of the reader. The reader keeps only one field of
+/// a oneof, so the writer must not be able to set two.
 fn moves_into(
     it: &mut Comparison<'_>,
     oneof: &OneofDescriptor,
@@ -113,6 +118,7 @@ fn moves_into(
     Ok(())
 }
 
+/// Reports required fields that the reader lacks, and fields that have left a oneof of the writer.
 fn removed_fields(
     it: &mut Comparison<'_>,
     reader: &MessageDescriptor,
@@ -151,7 +157,7 @@ fn removed_fields(
                 "READER has the field 'DETAIL' outside of the oneof in which WRITER has it at PATH";
             fail(&field, Some("ONEOF_FIELD_REMOVED"), why)?;
         }
-        // A oneof may go as a whole.
+        // Removing a whole oneof is compatible, but removing only some of its fields is not.
         if kept.contains(oneof.name()) || !oneof.fields().all(|it| is_removed(&it)) {
             for field in oneof.fields().filter(is_removed) {
                 let why = "READER lacks the field 'DETAIL', which is in a oneof of WRITER at PATH";
@@ -162,7 +168,7 @@ fn removed_fields(
     Ok(())
 }
 
-/// Types with the same value can be read as each other.
+/// The wire encoding of a field. Scalar types with the same encoding can be read as each other.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Encoding {
     Varint,
@@ -202,6 +208,7 @@ fn label_of(field: &FieldDescriptor) -> Option<Cardinality> {
     has_label.then(|| field.cardinality())
 }
 
+/// Compares the types and labels of two fields with the same number.
 fn fields(it: &mut Comparison<'_>, reader: &FieldDescriptor, writer: &FieldDescriptor) -> Compared {
     const OTHER_TYPE: &str =
         "The field 'DETAIL' at PATH has a type in READER that cannot read its type in WRITER";
@@ -239,6 +246,7 @@ fn fields(it: &mut Comparison<'_>, reader: &FieldDescriptor, writer: &FieldDescr
     Ok(())
 }
 
+/// The full name of a message without its package.
 fn local_name(message: &MessageDescriptor) -> &str {
     message.full_name()[message.package_name().len()..].trim_start_matches('.')
 }

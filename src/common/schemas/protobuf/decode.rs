@@ -13,7 +13,8 @@ use crate::context::Purpose;
 use crate::framing::read_zigzag;
 use crate::limits::{Invalid, invalid, output_bytes_max, shortened};
 
-/// An `Any` can contain another one without end.
+/// The deepest nesting of the JSON, and of a message path. A limit is needed because an `Any` can
+/// contain another one without end.
 const DEPTH_MAX: usize = 100;
 
 /// Returns the JSON and the full name of the message.
@@ -40,7 +41,8 @@ pub(crate) fn decode(
     })
 }
 
-/// The data begins with the number of indexes and the indexes. No index means the first message.
+/// Reads the path of indexes that selects the message type. The data begins with their count; a
+/// count of 0 means the first message.
 fn read_path(data: &mut &[u8]) -> Option<Vec<usize>> {
     let mut next = || usize::try_from(read_zigzag(data)?).ok();
     match next()? {
@@ -50,8 +52,9 @@ fn read_path(data: &mut &[u8]) -> Option<Vec<usize>> {
     }
 }
 
-/// The index counts the messages in the stored text. Serializers that count the entries of maps in another
-/// way get their message only if the data does not fit that one.
+/// Decodes `data` as the message at `path`. Serializers differ in whether they count the entry
+/// messages of maps, so a path can have several candidates. The first one that decodes without
+/// unknown fields wins, and the numbering of the stored text is tried first.
 fn read_message(schema: &Protobuf, path: &[usize], data: &[u8]) -> Result<DynamicMessage, Invalid> {
     let read = |it: &MessageDescriptor| {
         DynamicMessage::decode(it.clone(), data)
@@ -87,6 +90,7 @@ fn has_unknown_fields(message: &DynamicMessage) -> bool {
     message.unknown_fields().next().is_some() || message.fields().any(|it| has_any(it.1))
 }
 
+/// The message at `path`, when only the nested messages that `counts` accepts are numbered.
 fn find(
     schema: &Protobuf,
     path: &[usize],
@@ -107,6 +111,7 @@ fn find(
     Some(linked).filter(|it| !it.is_map_entry())
 }
 
+/// An output buffer with a size limit, beyond which writes fail.
 struct Bounded(Vec<u8>, usize);
 
 impl io::Write for Bounded {
@@ -123,6 +128,7 @@ impl io::Write for Bounded {
     }
 }
 
+/// A compact JSON formatter that counts the nesting of objects, and fails beyond `DEPTH_MAX`.
 struct Depth(usize);
 
 impl Formatter for Depth {

@@ -12,10 +12,12 @@ use crate::json::{Json, Object};
 use crate::limits::{Budget, Invalid, invalid, shortened};
 use crate::mismatch::{Fit, expected, in_field, in_item, mismatch};
 
-/// The deserializer takes much stack for each level.
+/// The deepest nesting of the input. It is low because the deserializer uses much stack for each
+/// level.
 const DEPTH_MAX: usize = 64;
 
-/// Without a name, the record is of the first message. The name may lack the package.
+/// Encodes `value` as the message `name`, preceded by the path of that message. The name may lack
+/// the package; `None` selects the first message.
 pub(crate) fn encode(
     schema: &Protobuf,
     name: Option<&str>,
@@ -37,6 +39,7 @@ pub(crate) fn encode(
         }
         .message(&descriptor, value)?;
         let mut out = Vec::new();
+        // The path of the first message is abbreviated to a count of 0.
         let path = if path == [0] { &[][..] } else { &path };
         for number in [path.len()].iter().chain(path) {
             write_zigzag(*number as i64, &mut out);
@@ -114,7 +117,8 @@ fn deserialize(descriptor: &MessageDescriptor, value: &Json) -> Fit<DynamicMessa
     })
 }
 
-/// The deserializer would round a large integer, and make a large float infinite.
+/// Refuses numbers that the deserializer would silently change: it rounds a large integer, and
+/// makes a large float infinite.
 fn check_numbers(field: &FieldDescriptor, value: &Json) -> Fit {
     const EXACT_MAX: f64 = (1_u64 << f64::MANTISSA_DIGITS) as f64;
     let is_kept = match (field.kind(), value) {
@@ -150,9 +154,11 @@ fn check_numbers(field: &FieldDescriptor, value: &Json) -> Fit {
     }
 }
 
-/// Finds the field that the deserializer has refused, and what it overlooks: fields that are missing or
-/// given under both of their names.
+/// Walks the JSON to find the field that the deserializer has refused, and to catch what it
+/// overlooks: required fields that are missing, and fields given under both of their names.
 struct Checker<'a> {
+    /// Whether deserializing the whole value has failed. Each field is then deserialized alone, to
+    /// find the one at fault.
     has_failed: bool,
     budget: &'a Budget,
 }
@@ -166,6 +172,7 @@ impl Checker<'_> {
         let Some(members) = value.as_object() else {
             return expected("an object", value);
         };
+        // A name in brackets is an extension, which is left to the deserializer.
         for (name, member) in members.iter().filter(|it| !it.0.starts_with('[')) {
             let Some(field) = descriptor
                 .get_field_by_json_name(name)

@@ -1,5 +1,6 @@
-//! Limits for what the parser and the linker get. They recurse without a limit, copy a scope into each
-//! name within it, and compare each field with each range.
+//! Checks a Protobuf file before the parser and the linker get it, and charges their expected work
+//! to the request's `Budget`. Those crates recurse without a limit, copy the name of a scope into
+//! each name within it, and compare each field with each range.
 
 use prost::encoding::{WireType, decode_key, decode_varint};
 use prost_types::{DescriptorProto, EnumDescriptorProto, FileDescriptorProto};
@@ -8,10 +9,12 @@ use crate::json::{comment_length, position};
 use crate::limits::{Budget, Invalid, NAME_BYTES_MAX, PARTS_MAX, check_name_length, invalid};
 
 const NESTING_MAX: usize = 32;
-/// The options after a list of extension ranges are copied for each range.
+/// The most extension ranges in one statement with options. The parser copies the options for each
+/// range.
 const RANGES_WITH_OPTIONS_MAX: usize = 8;
 
-/// Returns the text with spaces in place of its comments, so that positions in it are the same.
+/// Checks the limits on tokens, nesting and names. Returns the text with spaces in place of its
+/// comments, so that positions in it stay the same.
 pub(super) fn check_text(text: &str, budget: &Budget) -> Result<String, Invalid> {
     let text = text.strip_prefix('\u{feff}').unwrap_or(text);
     budget.spend_on(text)?;
@@ -69,6 +72,7 @@ fn token_length(text: &str) -> usize {
     text.ceil_char_boundary(length)
 }
 
+/// The counters of `check_text`.
 #[derive(Default)]
 struct Seen {
     tokens: usize,
@@ -82,9 +86,10 @@ struct Seen {
 }
 
 impl Seen {
-    /// Returns the limit that the token exceeds.
+    /// Counts a token, and returns a description of the limit that it exceeds, if any.
     fn count(&mut self, token: &str) -> Option<&'static str> {
         match token.as_bytes()[0] {
+            // 11 and 12 are the vertical tab and the form feed.
             b' ' | b'\t' | b'\r' | b'\n' | 11 | 12 => return None,
             b'.' => self.name_dots += 1,
             b'(' | b')' => {}
@@ -118,7 +123,8 @@ impl Seen {
     }
 }
 
-/// Counts the fields of an encoded descriptor at any depth. Two bytes can be a large structure.
+/// Charges the budget for each field of an encoded descriptor, at any depth, before it is decoded.
+/// Two bytes of input can become a large structure in memory.
 pub(super) fn check_encoded(bytes: &[u8], budget: &Budget) -> Result<(), Invalid> {
     let mut unread = vec![bytes];
     while let Some(mut bytes) = unread.pop() {
@@ -143,6 +149,8 @@ pub(super) fn check_encoded(bytes: &[u8], budget: &Budget) -> Result<(), Invalid
     Ok(())
 }
 
+/// Charges the budget for the work of linking `file`, estimated from its numbers of names and
+/// ranges.
 pub(super) fn check_descriptor(file: &FileDescriptorProto, budget: &Budget) -> Result<(), Invalid> {
     let methods: usize = file.service.iter().map(|it| 1 + 2 * it.method.len()).sum();
     check_scope(
@@ -157,6 +165,7 @@ pub(super) fn check_descriptor(file: &FileDescriptorProto, budget: &Budget) -> R
     check_types(file.package(), &file.message_type, &file.enum_type, budget)
 }
 
+/// Does the work of `check_descriptor` for the messages and enums in `scope`, recursively.
 fn check_types(
     scope: &str,
     messages: &[DescriptorProto],
@@ -178,7 +187,8 @@ fn check_types(
     Ok(())
 }
 
-/// The name of a type is looked up in each scope around it.
+/// Charges for `names` names in `scope`. The cost grows with the length and the depth of the scope,
+/// because a type name is looked up in each enclosing one.
 fn check_scope(scope: &str, names: usize, budget: &Budget) -> Result<(), Invalid> {
     check_name_length(scope)?;
     budget.spend(names * scope.len() * (16 + scope.matches('.').count()) / 64)

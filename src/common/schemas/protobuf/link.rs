@@ -20,16 +20,18 @@ use crate::limits::{Budget, Invalid, invalid, shortened};
 
 /// The name that Confluent's registry gives to the file of a schema.
 const ROOT: &str = "default";
+/// The texts of the built-in files, each after a line `// file NAME`.
 const BUILT_IN: &str = include_str!("built_in.txt");
 const IMPORT_DEPTH_MAX: usize = 100;
 
+/// A parsed and linked Protobuf schema.
 pub struct Protobuf {
-    /// As it was written: names are relative, and options are not interpreted.
+    /// The file as it was written: names are relative, and options are not interpreted.
     pub(super) written: FileDescriptorProto,
-    /// Without the options that have no effect on records.
+    /// The file with resolved names, without the options that have no effect on records.
     pub(super) linked: FileDescriptor,
     imports: DescriptorPool,
-    /// Whether it has arrived in Base64.
+    /// Whether the schema arrived as a binary descriptor in base64, and not as text.
     pub(super) is_descriptor: bool,
 }
 
@@ -60,7 +62,7 @@ pub(crate) fn parse(
     })
 }
 
-/// Java's client could not read a schema with such an option.
+/// Refuses an option with a malformed value, because Java's client could not read the schema.
 fn check_options(file: &mut FileDescriptorProto) -> Result<(), Invalid> {
     let mut result = Ok(());
     for_each_options(file, &mut |_, options| {
@@ -93,7 +95,8 @@ pub fn repaired(text: &str, budget: &Budget) -> Option<String> {
     Some(print(&file.ok()?, Style::Canonical))
 }
 
-/// prost-reflect relies on the definitions of google.protobuf, which a schema can replace.
+/// Turns a panic into an error. prost-reflect relies on the definitions of google.protobuf, and can
+/// panic if a schema replaces them.
 pub(super) fn without_panic<T>(run: impl FnOnce() -> Result<T, Invalid>) -> Result<T, Invalid> {
     catch_unwind(AssertUnwindSafe(run))
         .unwrap_or_else(|_| invalid("its definitions cannot be used"))
@@ -114,6 +117,7 @@ impl Protobuf {
         fields.map(|it| it.name()).collect()
     }
 
+    /// The text without extensions, extension ranges and custom options.
     pub(crate) fn without_extensions(&self) -> String {
         let mut file = self.written.clone();
         file.extension.clear();
@@ -128,9 +132,11 @@ impl Protobuf {
 
     /// The descriptor in base64. It has no options if one of them is unknown or has a wrong value.
     pub(crate) fn serialized(&self) -> String {
-        // Without its syntax, the file is linked with the names that its fields have.
+        // The syntax is taken out for linking, so that `add` does not rename proto3 fields. It is
+        // appended to the encoded bytes, since concatenated messages merge.
         let mut file = self.written.clone();
-        // As in Confluent's registry, each message has the index that Java's client counts in the text.
+        // Map entries move behind the other nested messages, as in Confluent's registry, so that
+        // each message has the index that Java's client counts in the text.
         for_each_message(&mut file.message_type, &mut |it| {
             it.nested_type.sort_by_key(is_map_entry)
         });
@@ -145,8 +151,10 @@ impl Protobuf {
     }
 }
 
+/// Loads the imports of a file into a descriptor pool.
 struct Linker<'a> {
     pool: DescriptorPool,
+    /// The texts of the schema's references, by import name.
     texts: HashMap<&'a str, &'a str>,
     /// The files whose imports are being added.
     importing: Vec<String>,
@@ -154,7 +162,8 @@ struct Linker<'a> {
 }
 
 impl Linker<'_> {
-    /// Returns a file whose imports are in the pool, and whether the text is a descriptor.
+    /// Parses a file and adds its imports to the pool. Also returns whether the text is a binary
+    /// descriptor.
     fn read(&mut self, name: &str, text: &str) -> Result<(FileDescriptorProto, bool), Invalid> {
         let decoded = binary::decode(text, self.budget)?;
         let is_descriptor = decoded.is_some();
@@ -213,6 +222,8 @@ fn built_in(name: &str) -> Option<&'static str> {
     files.find_map(|it| it.strip_prefix(name)?.strip_prefix('\n'))
 }
 
+/// Parses a text within the limits of `guard`. If that fails, it tries two dialects that
+/// Confluent's registry accepts: unquoted defaults of `bytes`, and hyphens in package names.
 fn parse_text(text: &str, budget: &Budget) -> Result<FileDescriptorProto, Invalid> {
     let text = guard::check_text(text, budget)?;
     let parsed = protox_parse::parse(ROOT, &text)
@@ -228,7 +239,8 @@ fn parse_text(text: &str, budget: &Budget) -> Result<FileDescriptorProto, Invali
     Ok(file)
 }
 
-/// Confluent's registry accepts options that are not defined, so they must not fail the linking.
+/// Returns a copy with only the options that affect linking or encoding. Confluent's registry
+/// accepts options that are not defined, so these must not fail the linking.
 fn without_options(file: &FileDescriptorProto) -> FileDescriptorProto {
     const EFFECTIVE: [&str; 4] = [
         "map_entry",
@@ -243,6 +255,8 @@ fn without_options(file: &FileDescriptorProto) -> FileDescriptorProto {
     file
 }
 
+/// Links a file into `pool`, after renaming the fields whose names the linker would refuse as
+/// conflicts.
 pub(super) fn add(
     pool: &mut DescriptorPool,
     mut file: FileDescriptorProto,

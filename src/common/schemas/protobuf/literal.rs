@@ -1,5 +1,6 @@
-//! The value of an option, in the text format of Protobuf. That format has many spellings, and Square's
-//! Wire, with which Java's client parses schemas, knows only some. This prints the one of Confluent.
+//! Parses and prints the value of an option, which is in the text format of Protobuf. That format
+//! has many spellings for one value, and Square's Wire, with which Java's client parses schemas,
+//! accepts only some. Values are therefore printed as Confluent's registry prints them.
 
 use std::fmt::Write;
 use std::iter::Peekable;
@@ -20,7 +21,7 @@ pub(super) enum Literal {
 }
 
 impl Literal {
-    /// `None` if the braces of the option contain no message.
+    /// The value of an option; `None` if the text in its braces is not a valid message.
     pub(super) fn of(option: &UninterpretedOption) -> Option<Self> {
         if let Some(text) = &option.aggregate_value {
             let tokens = Vec::from_iter(tokens(text).filter(|it| !it.trim().is_empty()));
@@ -57,7 +58,7 @@ pub(super) fn float(number: impl std::fmt::Debug) -> String {
     format!("{number:?}").to_lowercase()
 }
 
-/// Each item is on lines of its own.
+/// Prints the items between the two brackets, indented and one to a line.
 pub(super) fn enclosed([open, close]: [char; 2], items: &[String]) -> String {
     if items.is_empty() {
         return format!("{open}{close}");
@@ -68,6 +69,7 @@ pub(super) fn enclosed([open, close]: [char; 2], items: &[String]) -> String {
     )
 }
 
+/// Prints bytes as a string literal, with octal escapes for control characters and invalid UTF-8.
 pub(super) fn quoted(bytes: &[u8]) -> String {
     let mut out = String::from('"');
     for chunk in bytes.utf8_chunks() {
@@ -83,7 +85,7 @@ pub(super) fn quoted(bytes: &[u8]) -> String {
     out + "\""
 }
 
-/// Java's serializer prints the default of a field of the type `bytes` without quotes.
+/// Adds quotes to unquoted defaults of `bytes` fields, which Java's serializer prints.
 pub(super) fn with_quoted_defaults(text: &str) -> String {
     let mut out = String::new();
     let mut last = [""; 3];
@@ -107,6 +109,7 @@ impl Parser<'_> {
         self.0.next_if(|it| *it == token).is_some()
     }
 
+    /// Parses fields up to the token `end`, or to the end of the input for `None`.
     fn message(&mut self, end: Option<&str>, depth: usize) -> Option<Literal> {
         let mut fields = Vec::new();
         while self.0.peek().copied() != end {
@@ -178,7 +181,7 @@ fn is_name(text: &str) -> bool {
     })
 }
 
-/// Reads the escapes that protox and prost-reflect write.
+/// Decodes a string literal with the escapes that protox and prost-reflect write.
 fn unquoted(token: &str) -> Option<Vec<u8>> {
     let mut rest = token[1..].strip_suffix('"')?;
     let mut bytes = Vec::new();

@@ -1,8 +1,9 @@
 //! What a Protobuf schema means, whether it arrives as a file, as a descriptor, or as the text that
 //! Java's serializer makes of a descriptor.
 //!
-//! A record names its message by position. Writers count the messages in the form that they have sent,
-//! and readers those in the stored text, where a `map` has no entry. So positions are compared too.
+//! A record names its message by position, a path of indexes. Writers count the messages in the
+//! form that they have sent. Readers count those in the stored text, where a `map` has no entry
+//! message. The two can differ, so positions are compared too.
 
 use prost_types::field_descriptor_proto::Type;
 use prost_types::{
@@ -27,7 +28,7 @@ const UNPRINTED: [&str; 6] = [
     "deprecated_legacy_json_field_conflicts",
 ];
 
-/// The options that count for a meaning.
+/// Which options `Protobuf::meaning` includes.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum KeptOptions {
     All,
@@ -37,7 +38,7 @@ pub enum KeptOptions {
     OfRegistry,
 }
 
-/// For each message but the entries of maps, its index and the number of messages in its scope.
+/// For each message except the entries of maps, its index and the number of messages in its scope.
 #[derive(Clone, Debug, Default)]
 pub struct Positions(Vec<(usize, usize)>);
 
@@ -50,7 +51,8 @@ impl Positions {
             .eq(stored.0.iter().map(|it| it.0))
     }
 
-    /// Whether readers of `stored` would take one message for another without an error.
+    /// Whether readers of `stored` would take one message for another without an error. That
+    /// happens if the writer's index differs but is still within the scope.
     pub fn mislead(&self, stored: &Self) -> bool {
         self.0
             .iter()
@@ -58,6 +60,8 @@ impl Positions {
             .any(|((written, _), (read, count))| written != read && written < count)
     }
 
+    /// Adds the positions of `messages` and their nested ones. Only those that `counts` accepts are
+    /// numbered.
     fn add(&mut self, messages: &[DescriptorProto], counts: fn(&DescriptorProto) -> bool) {
         let counted = Vec::from_iter(messages.iter().filter(|it| counts(it)));
         for (index, message) in counted.iter().enumerate().filter(|it| !is_entry(it.1)) {
@@ -68,7 +72,8 @@ impl Positions {
 }
 
 impl Protobuf {
-    /// A text that is equal for all forms of a file. The order of fields counts, but for that of oneofs.
+    /// A text that is equal for all forms of a file. The order of fields matters, but not where
+    /// oneofs stand among the other fields.
     pub fn meaning(&self, kept: KeptOptions) -> Result<String, Invalid> {
         let mut file = self.resolved(Defaults::Dropped, &Budget::new())?;
         normalize::fold_all_entries(&mut file);
@@ -85,8 +90,9 @@ impl Protobuf {
         Ok(print(&file, Style::Normalized))
     }
 
-    /// With `is_requested`, the client has asked for this. Java's serializer then skips the entries of
-    /// maps when it counts messages, and Python's, which sends a descriptor, does not.
+    /// The normalized text. `is_requested` means that the client has asked for normalization.
+    /// Java's serializer then skips the entries of maps when it counts messages, so these are
+    /// folded into `map` fields. Python's, which sends a descriptor, does not skip them.
     pub fn normalized(&self, is_requested: bool, budget: &Budget) -> Result<String, Invalid> {
         let mut file = self.resolved(Defaults::Kept, budget)?;
         normalize::sort_members(&mut file);
@@ -96,6 +102,7 @@ impl Protobuf {
         Ok(print(&file, Style::Normalized))
     }
 
+    /// A copy of the file with full type names, and one spelling for each option.
     fn resolved(
         &self,
         defaults: Defaults,
@@ -124,7 +131,8 @@ impl Protobuf {
         self.is_descriptor
     }
 
-    /// Whether a serializer may have made the text. People seldom begin all names of types with a dot.
+    /// Whether a serializer may have generated the text. That is assumed if all type names are
+    /// fully qualified with a leading dot, which people seldom write.
     pub fn may_be_generated(&self) -> bool {
         let mut are_full = true;
         for_each_type_name(&mut self.written.clone(), &mut |it| {
@@ -138,6 +146,7 @@ fn sort_extensions(fields: &mut [FieldDescriptorProto]) {
     fields.sort_by(|one, other| (&one.extendee, one.number).cmp(&(&other.extendee, other.number)));
 }
 
+/// Rounds the default of a `float` field to 32 bits, so that its spellings become equal.
 fn round_default(field: &mut FieldDescriptorProto) {
     if field.r#type == Some(Type::Float.into())
         && let Ok(number) = field.default_value().parse::<f32>()
@@ -146,6 +155,8 @@ fn round_default(field: &mut FieldDescriptorProto) {
     }
 }
 
+/// Removes the options that Java's serializer or Confluent's registry would drop, depending on
+/// `kept`.
 fn abridge(file: &mut FileDescriptorProto, kept: KeptOptions) {
     let is_standard = |it: &UninterpretedOption| {
         it.name

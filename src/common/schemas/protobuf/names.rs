@@ -9,9 +9,12 @@ use super::normalize::camel_case;
 use super::print::{Style, print};
 use super::walk::for_each_type_name;
 
+/// Stands in for a hyphen while the parser reads the text.
 const HYPHEN: &str = "_0x2D_";
 
-/// Parses a file with hyphens in the names of packages, as Kafka Connect makes them of a topic's name.
+/// Parses a file with hyphens in package names, which Kafka Connect derives from topic names. The
+/// hyphens are masked for the parser, and restored in the package and in type references. Returns
+/// `None` if one occurs anywhere else.
 pub(super) fn parse_with_hyphens(name: &str, text: &str) -> Option<FileDescriptorProto> {
     if text.contains(HYPHEN) {
         return None;
@@ -36,7 +39,8 @@ pub(super) fn parse_with_hyphens(name: &str, text: &str) -> Option<FileDescripto
     (!print(&file, Style::Canonical).contains(HYPHEN)).then_some(file)
 }
 
-/// Fields with the same default name in JSON, such as `user_id` and `userId`, keep their own names there.
+/// Gives fields with the same default JSON name, such as `user_id` and `userId`, their own names as
+/// JSON names.
 pub(super) fn separate_json_names(message: &mut DescriptorProto) {
     let mut counts = HashMap::<_, usize>::new();
     for field in &message.field {
@@ -55,7 +59,8 @@ pub(super) fn separate_field_names(message: &mut DescriptorProto) {
     let mut names = HashSet::new();
     let mut letters = HashSet::new();
     let mut fields = Vec::from_iter(&mut message.field);
-    // A name without underscores is also that in JSON, so input can still use it.
+    // Fields without underscores come last, so they are the ones that get renamed. Such a name
+    // equals its JSON name, so input can still use it.
     fields.sort_by_key(|it| !it.name().contains('_'));
     for field in fields {
         let name = field.name().to_owned();

@@ -1,5 +1,8 @@
 //! Removes differences between Protobuf files that have no meaning. Messages keep their order, because
 //! a record names its message by position.
+//!
+//! An entry is the nested message with `key` and `value` that a compiler generates for a `map`
+//! field. Folding it means marking it as implied, so that the field is printed as `map`.
 
 use std::collections::HashMap;
 
@@ -11,9 +14,10 @@ use prost_types::{
 use super::print::{is_map_entry, option_name};
 use super::walk::{for_each_message, for_each_type_name};
 
-/// Drops what a compiler has spelled out: default names for JSON, and the messages of map entries.
+/// Drops what a compiler has spelled out: default JSON names, and the entry messages of maps.
 ///
-/// An entry before another message stays, since Confluent's clients count a `map` after all messages.
+/// An entry that precedes another nested message stays spelled out. Confluent's clients count a
+/// `map` after all messages, so folding it would change their indexes.
 pub(super) fn imply(file: &mut FileDescriptorProto) {
     let imply_name = |field: &mut FieldDescriptorProto| {
         let default = camel_case(field.name(), false);
@@ -40,6 +44,7 @@ pub(super) fn fold_all_entries(file: &mut FileDescriptorProto) {
     });
 }
 
+/// Folds the entries at the end of the nested messages, up to the last message that is not one.
 fn fold_last_entries(message: &mut DescriptorProto) {
     let repeated = message
         .field
@@ -78,6 +83,8 @@ pub(super) fn is_entry(message: &DescriptorProto) -> bool {
         && message.enum_type.is_empty()
 }
 
+/// Removes underscores and capitalizes the letter after each. With `is_capital`, the first letter
+/// is capitalized too.
 pub fn camel_case(name: &str, mut is_capital: bool) -> String {
     let mut out = String::new();
     for letter in name.chars() {

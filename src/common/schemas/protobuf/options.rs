@@ -1,5 +1,6 @@
-//! Gives custom options one spelling: full names, one value for all paths into an option, sorted keys,
-//! and numbers as their types store them. What is not defined stays as it is written.
+//! Gives custom options one spelling: names are fully qualified, assignments to parts of one option
+//! are merged into one value, keys are sorted, and numbers are written as their types store them.
+//! An option without a definition stays as it is written.
 
 use std::collections::BTreeMap;
 
@@ -19,7 +20,8 @@ pub(super) enum Defaults {
     Dropped,
 }
 
-/// Afterwards, the file can only be printed.
+/// Rewrites all options of `file` in that spelling. Their values become printed text, so the file
+/// can no longer be linked, only printed.
 pub(super) fn unify(
     file: &mut FileDescriptorProto,
     pool: &DescriptorPool,
@@ -41,6 +43,7 @@ pub(super) fn unify(
     result
 }
 
+/// Unifies the options of one element. Relative extension names are looked up from `scope`.
 struct Resolver<'a> {
     pool: &'a DescriptorPool,
     scope: &'a str,
@@ -81,7 +84,8 @@ impl Resolver<'_> {
         Ok(())
     }
 
-    /// Also returns the full name.
+    /// Finds the full name and the definition of a field of `message`, or of an extension if `name`
+    /// is in brackets. An extension is searched from the innermost scope outwards.
     fn find(
         &self,
         message: Option<&MessageDescriptor>,
@@ -123,6 +127,8 @@ impl Resolver<'_> {
         }
     }
 
+    /// Merges the values of fields with the same name, normalizes them and sorts the fields.
+    /// `message` is their type, or `None` for top-level options.
     fn fields(
         &self,
         message: Option<&MessageDescriptor>,
@@ -152,6 +158,8 @@ impl Resolver<'_> {
         Ok(fields)
     }
 
+    /// Normalizes all values that were written for one field. Several messages for a field that is
+    /// not repeated are merged into one.
     fn values(&self, of: &Definition, mut written: Vec<Literal>) -> Result<Vec<Literal>, Invalid> {
         if !of.is_repeated {
             written.dedup_by(|later, first| {
@@ -191,7 +199,7 @@ impl Resolver<'_> {
     }
 }
 
-/// `(a).b = 1` is `[a]: { b: 1 }`.
+/// Converts an option to a name and a nested value: `(a).b = 1` becomes `[a]: { b: 1 }`.
 fn as_field(option: &UninterpretedOption) -> Option<(String, Literal)> {
     let mut names = option.name.iter().rev().map(|it| {
         if it.is_extension {
@@ -214,7 +222,7 @@ fn items_of(value: Literal) -> Vec<Literal> {
     }
 }
 
-/// The usual spelling of a value of this type, if the word is another one.
+/// The standard spelling of `word` as a value of this type, or `None` if it stays as it is.
 fn typed(kind: &Kind, word: &str) -> Option<String> {
     let short = |text: String| text.trim_end_matches(".0").to_owned();
     match (kind, word) {

@@ -66,8 +66,9 @@ struct Printer {
     style: Style,
 }
 
-/// The messages in a file or a message. That of a map or a group is implied by its field.
+/// The messages that are defined directly in a file or a message.
 struct Scope<'a> {
+    /// The messages of maps and groups by name. They are printed as part of their field.
     implied: HashMap<&'a str, &'a DescriptorProto>,
     unprinted: &'a [DescriptorProto],
 }
@@ -90,6 +91,7 @@ impl<'a> Scope<'a> {
         }
     }
 
+    /// The map entry or group message that is printed as part of `field`, if any.
     fn implied_by(&self, field: &FieldDescriptorProto) -> Option<&'a DescriptorProto> {
         let message = *self.implied.get(short_type(field))?;
         let is_same_name = |suffix| {
@@ -111,6 +113,8 @@ fn short_type(field: &FieldDescriptorProto) -> &str {
     field.type_name().rsplit('.').next().unwrap_or_default()
 }
 
+/// Whether a message is the implied entry of a `map` field. Unlike `is_entry`, this is false for an
+/// entry that the text spells out.
 pub(super) fn is_map_entry(message: &DescriptorProto) -> bool {
     message.options.as_ref().is_some_and(|it| it.map_entry())
 }
@@ -136,7 +140,8 @@ impl Printer {
         lines.concat()
     }
 
-    /// The messages that are not printed yet; with `until_implied`, those before the next implied one.
+    /// Prints and consumes the messages that are not printed yet. With `until_implied`, it stops at
+    /// the next message of a map or a group.
     fn messages(&self, scope: &mut Scope<'_>, until_implied: bool) -> String {
         let mut out = String::new();
         while let Some(message) = scope.unprinted.split_off_first() {
@@ -210,7 +215,8 @@ impl Printer {
         }
     }
 
-    /// Messages that must come before the one that the field implies are added to `before`.
+    /// Prints one field. If it is a map or a group, the messages that precede its implied message
+    /// are appended to `before`, so that all messages keep their order.
     fn field(
         &self,
         field: &FieldDescriptorProto,
@@ -327,7 +333,7 @@ fn service(service: &ServiceDescriptorProto) -> String {
     )
 }
 
-/// The sections are indented, with an empty line between them.
+/// Prints `head` and the sections in braces, indented and with an empty line between them.
 fn block(head: &str, sections: &[String]) -> String {
     let mut out = format!("{head} {{");
     for section in sections.iter().filter(|it| !it.is_empty()) {
@@ -363,7 +369,8 @@ fn default_of(field: &FieldDescriptorProto) -> Option<String> {
     Some(match type_of(field).as_str() {
         "string" => quoted(value.as_bytes()),
         "bytes" => format!("\"{value}\""),
-        // So many digits are too large for a literal without an exponent.
+        // A long number is printed with an exponent, because it could overflow as an integer
+        // literal.
         "float" | "double" if value.len() > 18 => format!("{:e}", value.parse::<f64>().ok()?),
         _ => value.clone(),
     })
@@ -388,6 +395,7 @@ fn option(it: &UninterpretedOption) -> String {
     format!("{} = {value}", option_name(it))
 }
 
+/// Prints options as `option` statements.
 fn statements(options: &[UninterpretedOption]) -> String {
     options
         .iter()
@@ -395,6 +403,7 @@ fn statements(options: &[UninterpretedOption]) -> String {
         .collect()
 }
 
+/// Prints options in brackets, as they follow a field. The entries of `printed` come first.
 fn bracketed(mut printed: Vec<String>, options: &[UninterpretedOption]) -> String {
     printed.extend(options.iter().map(option));
     match &printed[..] {

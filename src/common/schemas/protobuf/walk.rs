@@ -2,9 +2,10 @@
 
 use prost_types::{DescriptorProto, EnumDescriptorProto, FileDescriptorProto, UninterpretedOption};
 
-/// Gets the full name of the scope in which the options are, and the options.
+/// A callback that gets the full name of the enclosing scope, and the options of one element.
 type ChangeOptions<'a> = &'a mut dyn FnMut(&str, &mut Vec<UninterpretedOption>);
 
+/// Calls `$change` with `$scope` and the options of each element in the collections `$parts`.
 macro_rules! change_options {
     ($change:expr, $scope:expr, $($parts:expr),+) => {
         $(for part in $parts {
