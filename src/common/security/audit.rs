@@ -16,7 +16,8 @@ use barnabas_base::logging::info;
 /// The logger of all administrative changes.
 pub const LOGGER: &str = "barnabas::audit";
 
-/// A request with more changes of one kind gets a summary.
+/// A request with more changes of one kind is logged as a summary, and its single changes only at
+/// the debug level.
 const LINES_MAX: usize = 50;
 
 /// The client and the API of a request. A forwarded request has those of the original client.
@@ -114,8 +115,8 @@ impl Change {
         }
     }
 
-    /// Marks a change that destroys nothing and grants nothing. Only a few of these are named in a
-    /// summary, whereas others cannot be hidden in a large request.
+    /// Marks a change that destroys nothing and grants nothing. A summary names only a few such
+    /// changes. It names all others, so that these cannot be hidden in a large request.
     pub fn routine(self) -> Self {
         let is_routine = true;
         Self { is_routine, ..self }

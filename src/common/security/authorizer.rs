@@ -25,22 +25,27 @@ const LOGGER: &str = "barnabas::security::authorizer";
 
 /// A node repeats a refused request many times a second, so its denial is logged only this often.
 const NODE_DENIAL_INTERVAL: Duration = Duration::from_secs(60);
+/// The most denials of nodes that are remembered in order to suppress repetitions.
 const NODE_DENIALS_MAX: usize = 64;
 /// The number of characters of a name that a log line contains.
 const LOGGED_CHARS_MAX: usize = 300;
 
-/// The rules of a node that are no ACLs.
+/// Applies the ACLs together with the settings of the node: super users, and the default for
+/// resources without ACLs.
 #[derive(Debug, Default)]
 pub struct Authorizer {
     super_users: Vec<Principal>,
+    /// The option `allow.everyone.if.no.acl.found`.
     allows_without_acls: bool,
     pub early_voters: EarlyVoters,
+    /// Limits the rate of log lines about denials.
     denials: LogLimit,
     /// The last denials of ClusterAction, with the times of their log lines.
     node_denials: Mutex<VecDeque<(Instant, String)>>,
 }
 
-/// Whom a controller takes for a voter before it has loaded the ACLs, besides the super users.
+/// The principals, besides the super users, whose requests a controller accepts as those of voters
+/// before it has loaded the ACLs.
 #[derive(Debug, Default)]
 pub enum EarlyVoters {
     #[default]
@@ -98,8 +103,10 @@ impl Authorizer {
     }
 
     pub fn is_super_user(&self, principal: &Principal) -> bool {
-        // Only a node can forward a request of this principal, as it can one of any super user. A
-        // broker of release 0.4 also forwards it for a token with this owner.
+        // A broker applies declared resources under this principal. That is safe because only a
+        // node can forward a request in its name, as a node can for any super user. The exception
+        // is a broker of release 0.4, which also forwards it for a delegation token with this
+        // owner.
         if *principal == Principal::DECLARED {
             return !principal.is_token_authenticated();
         }
@@ -133,6 +140,8 @@ impl Authorizer {
         }
     }
 
+    /// Whether this denial was logged within `NODE_DENIAL_INTERVAL`. If not, it is recorded as
+    /// logged now.
     fn is_repeated(&self, line: String) -> bool {
         let now = clock::now();
         let mut recent = self.node_denials.lock();

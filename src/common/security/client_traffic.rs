@@ -69,6 +69,7 @@ impl Drop for ClientTraffic {
             clients.remove(&self.name);
         }
         let len = clients.len();
+        // Return the memory of a table that has become mostly empty.
         if len < clients.capacity() / 8 {
             clients.shrink_to(len * 2);
         }

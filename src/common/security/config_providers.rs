@@ -2,8 +2,8 @@
 //! environment variables (KIP-297, KIP-421, KIP-887). The functions here may wait for a disk.
 //!
 //! Options that are set at run time come from clients, who must not be able to read the files of a
-//! node through them. So providers fill only those of them that no response shows, and the providers
-//! of the node's file cannot be redefined.
+//! node through them. So providers fill such an option only if no response shows its value, and the
+//! providers in the node's configuration file cannot be redefined.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -82,6 +82,7 @@ impl Providers {
 }
 
 impl Provider {
+    /// The value for the placeholder `path:key`; `None` if it is missing or not allowed.
     fn look_up(&self, path: &str, key: &str) -> Result<Option<String>, String> {
         let read = |path: &Path| {
             let bytes = Disk.read_small(path, FILE_BYTES_MAX)?;
@@ -135,7 +136,7 @@ impl Provider {
 /// fails is removed; its error is returned with its name.
 pub fn resolve_dynamic_options(layers: &mut ConfigLayers) -> Vec<(String, ConfigError)> {
     let mut failures = Vec::new();
-    // The start has checked the providers of the file.
+    // The providers of the file were validated when the node started.
     let of_file = Providers::declared_in(&layers.file).unwrap_or_default();
     let declarations = layers.cluster.iter().chain(layers.node.iter());
     let declarations = declarations.map(|(name, value)| (name.clone(), value.clone()));
@@ -143,7 +144,8 @@ pub fn resolve_dynamic_options(layers: &mut ConfigLayers) -> Vec<(String, Config
         failures.push(("config.providers".to_owned(), error));
         Providers::default()
     });
-    // Another name for the same source would evade the limits in the file.
+    // A provider that a client declares inherits the limits of the file's provider for the same
+    // kind of source. Otherwise a new name would evade them.
     of_clients.0.retain(|name, provider| {
         let reads_files = |it: &Provider| it.source != Source::Environment;
         let mut alike = of_file.0.values();
@@ -154,7 +156,8 @@ pub fn resolve_dynamic_options(layers: &mut ConfigLayers) -> Vec<(String, Config
         }
         !of_file.0.contains_key(name)
     });
-    // One pass for all: a second one would take a provided value as a path, which errors contain.
+    // All providers are applied in one pass. A second pass could take a provided secret for a path,
+    // and error messages contain paths.
     let mut providers = of_file;
     providers.0.extend(of_clients.0);
     for RawOptions(layer) in [&mut layers.cluster, &mut layers.node] {
@@ -168,6 +171,8 @@ pub fn resolve_dynamic_options(layers: &mut ConfigLayers) -> Vec<(String, Config
     failures
 }
 
+/// Resolves one option that was set at run time. It refuses a placeholder in an option that clients
+/// can read, and one that stays unresolved.
 fn resolve_dynamic_option(
     name: &str,
     value: &str,

@@ -26,7 +26,8 @@ impl Principal {
         is_token_authenticated: false,
     };
 
-    /// The principal with which a broker applies declared resources. No login yields it.
+    /// The principal under which a broker creates and changes the resources that its operator has
+    /// declared. No login yields it.
     pub const DECLARED: Self = Self {
         kind: Cow::Borrowed("Node"),
         name: Cow::Borrowed("declared-resources"),

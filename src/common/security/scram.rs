@@ -37,6 +37,8 @@ pub fn salt_from(random: &[u8]) -> Vec<u8> {
     const DIGITS: &[u8; 36] = b"0123456789abcdefghijklmnopqrstuvwxyz";
     let mut number = random[..17].to_vec();
     let mut salt = Vec::new();
+    // Keeping 2 bits of the first byte leaves 130 bits. The loop divides that number by 36
+    // repeatedly.
     number[0] &= 0b11;
     while number.iter().any(|byte| *byte != 0) {
         let remainder = number.iter_mut().fold(0, |carry, byte| {
@@ -64,7 +66,8 @@ impl Mechanism {
         }
     }
 
-    /// Kafka uses the bytes of a password as they are, without the normalization of the RFC.
+    /// Derives the `SaltedPassword` of the RFC with `count` iterations. Kafka uses the bytes of a
+    /// password as they are, without the RFC's normalization.
     pub fn salt_password(self, password: &str, salt: &[u8], count: NonZeroU32) -> Vec<u8> {
         let mut salted = vec![0; self.hmac_algorithm().digest_algorithm().output_len()];
         pbkdf2::derive(

@@ -47,7 +47,8 @@ pub struct Session {
     /// How long the connection reads nothing, because its client exceeded a quota.
     pub read_pause: ReadPause,
     pub end: SessionEnd,
-    /// Set once the client is known to take the end of the connection for that of this process.
+    /// Set once the client is known to interpret a silent end of the connection as the exit of this
+    /// process.
     pub watches_exit: OnceLock<()>,
     /// The counters of the client, from its first request on, if the node serves metrics.
     pub traffic: OnceLock<Arc<ClientTraffic>>,
@@ -83,13 +84,14 @@ impl Session {
     }
 }
 
-/// Who has sent the first request of a session.
+/// The client id and the kind of the client that has sent the first request of a session.
 #[derive(Debug)]
 pub struct ClientName {
     pub id: Option<Arc<str>>,
     /// Whether the client is a node of this cluster.
     pub is_node: bool,
-    /// The latest of each topic, for the console. A response has no field for their sizes.
+    /// The latest batch of each topic that was refused for its size, for the console. A Produce
+    /// response has no field for these sizes.
     pub oversized_batches: Mutex<Vec<OversizedBatch>>,
 }
 
@@ -101,20 +103,24 @@ pub struct OversizedBatch {
     pub bytes_max: u64,
 }
 
-/// The library of a client, in its own words (KIP-511).
+/// The name and version of a client's library, as it reports them (KIP-511).
 #[derive(Debug)]
 pub struct ClientSoftware {
     pub name: Box<str>,
     pub version: Box<str>,
 }
 
-/// Reports the end of a session. Its channels exist only once it is watched.
+/// Signals the end of a session to the requests that wait for it. Its channels are created when
+/// they are first watched.
 #[derive(Clone, Debug, Default)]
 pub struct SessionEnd {
+    /// Dropped with the session, which closes the channel that `watch` returns.
     whole: OnceLock<watch::Sender<()>>,
+    /// Becomes true when the client has closed its side of the connection.
     input: OnceLock<watch::Sender<bool>>,
     abort: Option<AbortHandle>,
-    /// Set once the client has acted as a node. Its unsent responses then never end the session.
+    /// Set once the client has acted as a node on a controller's listener. The connection is then
+    /// never closed to free the memory of its unsent responses or of a stalled request.
     pub is_protected: OnceLock<()>,
 }
 
@@ -131,7 +137,8 @@ impl SessionEnd {
         )
     }
 
-    /// Drops the connection with all its requests. Returns false if there is none, or none any more.
+    /// Drops the connection with all its requests. Returns false if the session has no connection,
+    /// or was already aborted.
     pub fn abort(&self) -> bool {
         let open = self.abort.as_ref().filter(|it| !it.is_aborted());
         open.map(AbortHandle::abort).is_some()
@@ -142,8 +149,8 @@ impl SessionEnd {
         self.whole.get_or_init(watch::Sender::default).subscribe()
     }
 
-    /// Returns a channel that becomes true when the client has closed its side. While it exists,
-    /// the connection looks for that also behind a request that it must answer first.
+    /// Returns a channel that becomes true when the client has closed its side. While the channel
+    /// exists, the connection reads ahead to detect that, even if it must answer a request first.
     pub fn watch_input(&self) -> watch::Receiver<bool> {
         self.input.get_or_init(watch::Sender::default).subscribe()
     }
@@ -161,7 +168,8 @@ impl SessionEnd {
     }
 }
 
-/// The time before which no request of a connection waits for the election of this node.
+/// The time until which the requests of a connection do not wait for this node to be elected leader
+/// of a partition. It is set after such a wait has timed out.
 #[derive(Debug, Default)]
 pub struct ElectionWaits(Mutex<Option<Instant>>);
 

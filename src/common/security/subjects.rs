@@ -1,8 +1,9 @@
 //! Decides who may do what with a subject of the schema registry.
 //!
-//! Kafka's tools know no such resource, so an ACL names a subject as the topic `_schemas:SUBJECT`. No
-//! real topic has a colon. An Allow counts only if its own name has that whole beginning, so that no ACL
-//! for topics, such as one for the prefix `_`, opens the subjects of others by chance.
+//! Kafka's tools have no resource type for subjects, so an ACL names a subject as the topic
+//! `_schemas:SUBJECT`. No real topic has a colon. An Allow counts only if its own name starts with
+//! all of `_schemas:`, so that an ACL for topics, such as one for the prefix `_`, cannot grant
+//! access to subjects by accident.
 
 use super::acl::{self, AclIndex, Resource};
 use super::authorizer::{Action, Authorizer, Denial};
@@ -20,7 +21,8 @@ pub enum Inherited<'a> {
 }
 
 impl Authorizer {
-    /// The resource of `action` is the topic whose name is [`SUBJECT_PREFIX`] and the subject.
+    /// Decides by the subject's own ACLs and those of the `inherited` topic. The resource of
+    /// `action` is the topic named `SUBJECT_PREFIX` followed by the subject.
     pub fn decide_for_subject(
         &self,
         acls: &AclIndex,
@@ -42,12 +44,14 @@ impl Authorizer {
         let (Inherited::OfRecords(topic) | Inherited::OfRegistry(topic)) = inherited;
         let resource = Resource::Topic(topic);
         match self.decide(Some(acls), Action { resource, ..action }) {
-            // With allow.everyone.if.no.acl.found, the first ACL of a subject closes it, as that of a topic does.
+            // Access to the inherited topic extends to the subject. If that access comes only from
+            // `allow.everyone.if.no.acl.found`, it ends once the subject has an ACL of its own.
             Ok(()) if !own.has_acls || acl::grants(acls, requester, resource).has_acls => Ok(()),
             Err(Denial::Denied) if matches!(inherited, Inherited::OfRecords(_)) => {
                 Err(Denial::Denied)
             }
-            // A Deny for all topics applies here.
+            // The subject's own ACLs allow it. The ordinary decision still applies a Deny for all
+            // topics.
             _ if own.allowed & bit != 0 => self.decide(Some(acls), action),
             _ => Err(Denial::NotAllowed),
         }

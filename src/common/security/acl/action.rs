@@ -39,8 +39,9 @@ impl Operation {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Resource<'a> {
     Topic(&'a str),
-    /// Some topic, whichever. A client that may write to at least one name may write to it, whether
-    /// or not that topic exists (Authorizer.authorizeByResourceType). No API needs another operation.
+    /// At least one topic, whichever it is. A client may write to this resource if it may write to
+    /// any topic name, whether or not that topic exists (Authorizer.authorizeByResourceType). No
+    /// API needs another operation on it.
     AnyTopic,
     Group(&'a str),
     Cluster,

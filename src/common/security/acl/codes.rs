@@ -1,8 +1,9 @@
-//! The numbers in ACLs and their filters. Requests and metadata records may contain any number, so
-//! these types are no enums.
+//! The numeric codes in ACLs and their filters. Requests and metadata records may contain any
+//! number, so these types are newtypes and not enums.
 
 use std::fmt;
 
+/// Defines a newtype around `i8` with a constant for each named code.
 macro_rules! codes {
     ($(#[$doc:meta])* $type:ident { $($name:ident = $code:literal,)+ }) => {
         $(#[$doc])*

@@ -31,7 +31,7 @@ pub struct AclIndex {
     prefix_lengths: Arc<BTreeMap<(ResourceType, usize), u32>>,
     /// The number of ACLs with a range of addresses, for each [`Network::shape`].
     network_shapes: Arc<BTreeMap<(bool, u8), u32>>,
-    /// Whether ranges match no client, as in Kafka before 4.4.
+    /// Whether ACLs with a CIDR range as their host match no client, as in Kafka before 4.4.
     ignores_ranges: bool,
     /// The ACLs that allow writing to topics, by the hash of their principal.
     topic_writers: SharedMap<u64, Arc<BTreeMap<Uuid, Arc<Entry>>>>,
@@ -45,7 +45,8 @@ pub struct Requester<'a> {
     pub host: IpAddr,
 }
 
-/// What the ACLs of a resource say about one client. The fields consist of [`Operation::bit`].
+/// The operations that the ACLs of a resource allow and deny to one client, as bit sets of
+/// `Operation::bit`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Grants {
     pub(crate) allowed: i32,
@@ -58,7 +59,7 @@ pub(crate) struct Grants {
 struct Entry {
     id: Uuid,
     acl: Acl,
-    /// The addresses that the host of the ACL matches, unless it is only a text.
+    /// The host of the ACL as an address or a range; `None` for the wildcard and other text.
     addresses: Option<Host<'static>>,
 }
 
@@ -70,8 +71,10 @@ struct Scope<'a> {
     host: Host<'a>,
 }
 
+/// A principal, such as `("User", "alice")`.
 type TypeAndName<'a> = (&'a str, &'a str);
 
+/// The resources that an ACL names, by a literal name or a prefix.
 #[derive(Clone, Copy, PartialEq, Hash)]
 struct Pattern<'a> {
     resource_type: ResourceType,
@@ -130,8 +133,9 @@ impl AclIndex {
         self.version = next_version();
     }
 
-    /// Kafka 4.1 stores hosts with a slash and matches no client with them. Such an ACL takes effect
-    /// when the level of the cluster rises, and not on each node when it gets a new binary.
+    /// Sets whether ACLs with CIDR ranges match no client. Kafka 4.1 stores hosts with a slash but
+    /// never matches them. Such an ACL must take effect when the feature level of the cluster
+    /// rises, and not on each node when it gets a new binary.
     pub fn set_ignores_ranges(&mut self, ignores: bool) {
         if std::mem::replace(&mut self.ignores_ranges, ignores) != ignores && self.version != 0 {
             self.version = next_version();
@@ -157,6 +161,8 @@ impl AclIndex {
         self.entries_in(scope).any(|entry| entry.acl == *acl)
     }
 
+    /// A number that changes with every change of the index, so that cached decisions can be
+    /// validated.
     pub fn version(&self) -> u64 {
         self.version
     }
@@ -172,7 +178,8 @@ impl AclIndex {
         self.grants_of(requester, literals.into_iter().chain(prefixes))
     }
 
-    /// Combines the ACLs that apply to a topic and whose own names begin with `start`.
+    /// Like `grants` for a topic, but only with the ACLs whose own resource names begin with
+    /// `start`.
     pub(crate) fn grants_within(
         &self,
         requester: Requester<'_>,
@@ -184,9 +191,9 @@ impl AclIndex {
         self.grants_of(requester, patterns.filter(|it| it.name.starts_with(start)))
     }
 
-    /// Allows writing if a Deny does not cover all names of some Allow. Like Kafka, it also tries
-    /// one fixed name, which decides whether `allow.everyone.if.no.acl.found` applies
-    /// (Authorizer.authorizeByResourceType).
+    /// Decides whether a client may write to at least one topic. That holds if some Allow has names
+    /// that no Deny covers. As in Kafka, the fixed topic name `hardcode` decides whether
+    /// `allow.everyone.if.no.acl.found` applies (Authorizer.authorizeByResourceType).
     fn grants_on_any_topic(&self, requester: Requester<'_>) -> Grants {
         let write = Operation::Write.bit();
         let wildcard = Pattern::literal(ResourceType::TOPIC, WILDCARD);
@@ -212,6 +219,7 @@ impl AclIndex {
         }
     }
 
+    /// Combines the ACLs of these patterns that match the client's principal and host.
     fn grants_of<'a>(
         &self,
         requester: Requester<'_>,
@@ -234,8 +242,8 @@ impl AclIndex {
         grants
     }
 
-    /// The hosts in ACLs that match a client: its address, the wildcard, and the ranges around the
-    /// address that are as large as that of some ACL.
+    /// The hosts in ACLs that can match a client: its address, the wildcard, and the range around
+    /// the address for each prefix length that some ACL uses.
     fn hosts<'a>(&self, address: IpAddr) -> impl Iterator<Item = Host<'a>> {
         let shapes = self.network_shapes.keys().filter(|_| !self.ignores_ranges);
         let shapes = shapes.filter(move |(is_v6, _)| *is_v6 == address.is_ipv6());
@@ -245,7 +253,8 @@ impl AclIndex {
             .chain(ranges)
     }
 
-    /// The prefixes of a name that are as long as that of some ACL.
+    /// The prefixes of a name that can match an ACL: one for each length that some prefixed ACL
+    /// has.
     fn prefixes_of<'a>(
         &self,
         resource_type: ResourceType,
@@ -272,7 +281,8 @@ impl AclIndex {
         entries.filter(move |entry| entry.scope() == scope)
     }
 
-    /// Counts an added or a removed ACL, and forgets what no ACL uses any more.
+    /// Updates the counts of patterns, prefix lengths and range shapes. `change` is 1 for an added
+    /// ACL and -1 for a removed one. Counts that reach zero are dropped.
     fn count(&mut self, Scope { pattern, host, .. }: Scope<'_>, change: i32) {
         if let Host::Range(range) = host {
             change_count(&mut self.network_shapes, range.shape(), change);
@@ -365,7 +375,8 @@ impl<'a> Scope<'a> {
     }
 }
 
-/// Each type of resource has literal and prefixed patterns.
+/// The number of values of `Pattern::kind`: literal and prefixed, for each resource type code from
+/// 0 to the highest known one.
 const PATTERN_KINDS: usize = 2 * (ResourceType::NAMED.len() + 1);
 
 impl<'a> Pattern<'a> {
@@ -377,14 +388,16 @@ impl<'a> Pattern<'a> {
         }
     }
 
-    /// A number for the type of resource and of pattern; `None` for a resource of a later Kafka.
+    /// An index that combines the resource type and the pattern type; `None` for a resource type
+    /// that is unknown here.
     fn kind(self) -> Option<usize> {
         let kind = 2 * usize::try_from(self.resource_type.0).ok()? + usize::from(self.is_prefix);
         (kind < PATTERN_KINDS).then_some(kind)
     }
 }
 
-/// Kafka compares the texts of single addresses, so other spellings of one match no client.
+/// Parses the host of an ACL as a range or an address. Kafka compares single addresses as text, so
+/// one that is not spelled as Java prints it matches no client, and yields `None`.
 fn matched_addresses(host: &str) -> Option<Host<'static>> {
     if let Some(range) = Network::of_host(host) {
         return range.ok().map(Host::Range);
@@ -403,7 +416,8 @@ fn change_count<K: Copy + Ord>(counts: &mut Arc<BTreeMap<K, u32>>, key: K, chang
     }
 }
 
-/// The seed is fixed, because only those who may alter the cluster add ACLs.
+/// A fixed seed is safe here, because only users who may alter the cluster can add ACLs and so
+/// provoke collisions.
 pub(super) fn hash_of(value: impl Hash) -> u64 {
     foldhash::fast::FixedState::default().hash_one(value)
 }

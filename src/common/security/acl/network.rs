@@ -73,7 +73,7 @@ fn parse_v6(host: &str, address: &str, len: &str) -> Result<Network, String> {
         .strip_prefix('[')
         .and_then(|it| it.strip_suffix(']'));
     let bare = bare.unwrap_or(address);
-    // Clients are matched without their zone.
+    // An IPv6 zone such as `%eth0` is ignored, because clients are matched without theirs.
     let bare = bare.split_once('%').map_or(bare, |(bare, _)| bare);
     let parsed: IpAddr = bare.parse().map_err(|_| unparsable(address, ""))?;
     match parsed.to_canonical() {

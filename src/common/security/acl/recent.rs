@@ -1,5 +1,5 @@
-//! The last results of the index on each thread. A client asks for the same few resources again and
-//! again, and finding a result here takes a fraction of the instructions of a search in the index.
+//! A per-thread cache of ACL lookups. A client asks for the same few resources again and again, and
+//! a hit here takes a fraction of the instructions of a search in the index.
 //!
 //! A result is stored with everything that it depends on, including the version of the index, so
 //! nothing needs to be invalidated.
@@ -11,7 +11,8 @@ use super::action::Resource;
 use super::codes::ResourceType;
 use super::index::{AclIndex, Grants, Requester, hash_of};
 
-/// A thread that decides has 128 KiB of slots.
+/// The number of cache slots of a thread, which take 128 KiB. A hash selects the one slot for each
+/// lookup.
 const SLOTS: usize = 512;
 /// The space for the names of a user and a resource. Longer ones are searched in the index each time.
 const TEXT_BYTES: usize = 200;
@@ -34,10 +35,11 @@ struct Slot {
     grants: Grants,
 }
 
-/// What the ACLs of a resource say about a client.
+/// Returns what the ACLs of a resource allow and deny to a client, from the cache if possible.
 pub(crate) fn grants(acls: &AclIndex, requester: Requester<'_>, resource: Resource<'_>) -> Grants {
     let version = acls.version();
     let host = requester.host;
+    // Version 0 is an index that has never had an ACL.
     if version == 0 {
         return Grants::default();
     }

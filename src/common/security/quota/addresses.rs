@@ -10,8 +10,8 @@ use barnabas_base::rate::{Limit, Rate, Window};
 pub struct AddressRates(Table<Rate>);
 
 impl AddressRates {
-    /// Counts a new connection. One that exceeds the limit does not count, and the error is the
-    /// time after which it is to be closed.
+    /// Counts a new connection. If it exceeds the limit, it is not counted, and the error is the
+    /// delay after which it is to be closed.
     pub fn admit(
         &self,
         now: Instant,

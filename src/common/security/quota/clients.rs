@@ -1,4 +1,5 @@
-//! What the clients of a broker or a controller have used of their quotas (ClientQuotaManager).
+//! Tracks how much of their quotas the clients of a broker or a controller have used
+//! (ClientQuotaManager).
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -9,8 +10,9 @@ use super::table::{Key, Table};
 use barnabas_base::rate::{Limit, Rate, Window};
 use barnabas_config::BrokerConfig;
 
-/// The longest time that bytes count after they have left the window, and that a connection pauses.
-/// After its default `connections.max.idle.ms`, Kafka closes a paused connection.
+/// The longest time for which a connection pauses, and for which bytes over the quota still count
+/// after they have left the window. It equals the default `connections.max.idle.ms`, after which
+/// Kafka closes a paused connection.
 pub const THROTTLING_MAX: Duration = Duration::from_secs(600);
 
 /// The rates of all clients.
@@ -18,7 +20,9 @@ pub const THROTTLING_MAX: Duration = Duration::from_secs(600);
 pub struct ClientRates {
     window: Window,
     mutation_window: Window,
+    /// The measured rates of bytes and request time.
     pub(super) rates: Table<Rate>,
+    /// The token buckets for created and deleted partitions.
     pub(super) buckets: Arc<Table<TokenBucket>>,
 }
 
@@ -59,6 +63,7 @@ impl ClientRates {
 #[derive(Debug)]
 pub struct ClientQuotas {
     all: Arc<ClientRates>,
+    /// For each kind of quota, the key of the client's rate in its table, and the configured value.
     quotas: ByKind<(Key, f64)>,
 }
 
@@ -106,7 +111,8 @@ impl ClientQuotas {
         })
     }
 
-    /// The quota for the partitions that one request creates or deletes.
+    /// The quota for the partitions that one request creates or deletes. A strict quota refuses
+    /// topics while it is exceeded; otherwise the client is only delayed.
     pub fn mutation_quota(&self, is_strict: bool) -> MutationQuota {
         let Some((key, limit)) = self.limit(QuotaKind::Mutations) else {
             return MutationQuota::default();
@@ -122,6 +128,7 @@ impl ClientQuotas {
                 window: self.all.window,
                 debt_max: THROTTLING_MAX,
             },
+            // The configured value is a percentage of one thread's time.
             QuotaKind::RequestTime => Limit::with_short_delays(value / 100.0, self.all.window),
             QuotaKind::Mutations => Limit {
                 per_second: value,
@@ -132,6 +139,8 @@ impl ClientQuotas {
         Some((key, limit))
     }
 
+    /// Calls `call` with the client's rate and limit of this kind. Without such a quota, it returns
+    /// no delay.
     fn with_rate(
         &self,
         kind: QuotaKind,

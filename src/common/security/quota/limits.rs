@@ -66,7 +66,8 @@ pub enum EntityName<'a> {
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct ClientLimits(ByName<ByName<ByKind<f64>>>);
 
-/// The quota that applies to a client, and the names of those who share its rate.
+/// The quota that applies to a client. `user` and `client_id` identify the clients that share one
+/// rate; `None` means that this part does not separate them.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(super) struct ClientLimit<'a> {
     pub(super) value: f64,
@@ -115,6 +116,8 @@ impl ClientLimits {
     }
 }
 
+/// The values for one part of an entity, its user or its client id: for specific names, for the
+/// default, and for entities without that part.
 #[derive(Clone, Debug, Default, PartialEq)]
 struct ByName<T> {
     given: FastMap<String, T>,
@@ -123,6 +126,7 @@ struct ByName<T> {
 }
 
 impl<T: Default + PartialEq> ByName<T> {
+    /// Changes the value for a name, and removes its entry if it becomes empty.
     fn change(&mut self, name: EntityName<'_>, change: impl FnOnce(&mut T)) {
         match name {
             EntityName::Default => change(&mut self.default),
@@ -137,7 +141,8 @@ impl<T: Default + PartialEq> ByName<T> {
         }
     }
 
-    /// The entries for a name by precedence, each with the name if it has a rate of its own there.
+    /// The entries that apply to a name, by precedence. Each comes with the name, unless all names
+    /// share one rate under that entry.
     fn matching<'a>(&self, name: &'a str) -> impl Iterator<Item = (Option<&'a str>, &T)> {
         let given = self.given.get(name).map(|entry| (Some(name), entry));
         let others = [(Some(name), &self.default), (None, &self.omitted)];
@@ -184,7 +189,8 @@ pub fn parse_address(name: &str) -> Option<IpAddr> {
     address.ok().map(|address| address.to_canonical())
 }
 
-/// Kafka stores NaN and infinity, and throttles no client with them.
+/// Maps a value that is not a positive finite number to `UNLIMITED`. Kafka stores NaN and infinity,
+/// and throttles no client with them.
 fn usable(value: f64) -> f64 {
     if value > 0.0 {
         value.min(UNLIMITED)

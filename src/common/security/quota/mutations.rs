@@ -1,8 +1,9 @@
 //! The quota for created and deleted partitions (KIP-599).
 //!
-//! Each partition takes a token from a bucket, which holds those of all samples of the window. A
-//! topic may take more tokens than are left. Until the bucket has made up for them, a strict quota
-//! refuses further topics, and a permissive one only delays the client.
+//! Each partition takes a token from a bucket. A full bucket has the tokens that the rate allows in
+//! one whole quota window. A topic may take more tokens than are left. Until the bucket has
+//! refilled to zero, a strict quota refuses further topics, and a permissive one only delays the
+//! client.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -82,6 +83,7 @@ pub(super) struct TokenBucket {
 }
 
 impl TokenBucket {
+    /// The tokens that are left; negative while the client is in debt.
     fn tokens(&self) -> f64 {
         self.limit.amount_in(self.limit.window.whole) - self.taken
     }
@@ -92,7 +94,8 @@ impl TokenBucket {
         self.refilled = Some(since.max(now));
     }
 
-    /// A smaller bucket keeps the tokens that fit into it, so a lower limit causes no debt.
+    /// Changes the limit. If the bucket becomes smaller, it keeps the tokens that fit into it, so a
+    /// lower limit causes no debt.
     fn set_limit(&mut self, limit: Limit) {
         let shrinkage =
             self.limit.amount_in(limit.window.whole) - limit.amount_in(limit.window.whole);

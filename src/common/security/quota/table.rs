@@ -1,9 +1,10 @@
 //! The rates of many clients or addresses, in bounded memory and without a task.
 //!
-//! A rate is stored under a keyed hash of its names, so a long client id takes no memory and a
-//! look-up allocates nothing. Unused rates are removed while others are used. If clients invent
-//! names faster than that, the rates that have used the least of their quotas are removed: a new
-//! name has a new quota anyway, and no client is throttled for the names of another.
+//! A rate is stored under a keyed hash of its user and client id or its address, so a long client
+//! id takes no memory and a lookup allocates nothing. Calls that use the table also remove its idle
+//! rates from time to time. If clients invent names faster than that, the rates that have used the
+//! least of their quotas are evicted. That loses little, since a new name gets a fresh quota
+//! anyway, and no client is throttled because another fills the table.
 
 use std::hash::{BuildHasher, Hash, RandomState};
 use std::time::{Duration, Instant};
@@ -19,9 +20,11 @@ const SHARD_ENTRIES_MAX: usize = 4096;
 /// The least time between two searches for unused rates.
 const SWEEP_INTERVAL: Duration = Duration::from_secs(30);
 
-/// What a table stores. The default value has used nothing.
+/// The consumption of a quota, which is what a table stores. The default value has consumed
+/// nothing.
 pub(super) trait Usage: Default {
-    /// The time in which the quota allows what is used now; zero if nothing is.
+    /// The current consumption, expressed as the time in which the quota would allow it; zero if
+    /// there is none.
     fn used(&mut self, now: Instant) -> Duration;
 }
 
@@ -81,6 +84,7 @@ impl<T: Usage> Shard<T> {
         self.next_sweep.is_none_or(|due| due <= now)
     }
 
+    /// Removes the entries without any consumption, if a sweep is due.
     fn remove_unused(&mut self, now: Instant) {
         if self.is_due(now) {
             self.next_sweep = Some(now + SWEEP_INTERVAL);
