@@ -15,7 +15,8 @@ pub struct ListenerSecurity {
 }
 
 impl ListenerSecurity {
-    /// Reads the stores and files of one of the `current` listeners, which waits for the disk.
+    /// Loads the stores and files of a listener. `file` is the node's configuration file, and
+    /// `current` includes the options that were set at run time. Blocks on disk I/O.
     pub fn load(
         file: &BrokerConfig,
         current: &BrokerConfig,
@@ -34,7 +35,8 @@ impl ListenerSecurity {
             ListenerSasl::load(config, &java, listener)
         });
         let sasl = sasl.transpose()?;
-        // The deletion of a stored URL for keys must not let everybody in.
+        // Deleting the URL of the signing keys at run time must not make the listener accept
+        // unsigned tokens.
         if sasl
             .as_ref()
             .is_some_and(ListenerSasl::implies_unsecured_tokens)

@@ -7,7 +7,8 @@ use barnabas_security::scram::{Keys, Mechanism};
 pub trait StoredCredentials: Send + Sync {
     fn user(&self, mechanism: Mechanism, name: &str) -> Option<ScramCredential>;
 
-    /// The credential of some user of a mechanism. Unknown users get challenges of the same form.
+    /// The credential of an arbitrary user of a mechanism. It is the model for the challenges to
+    /// unknown users, so that these look real.
     fn any_user(&self, mechanism: Mechanism) -> Option<ScramCredential>;
 
     fn token(&self, id: &str) -> Option<DelegationToken>;
@@ -28,6 +29,6 @@ pub struct ScramCredential {
 pub struct DelegationToken {
     pub owner: Principal,
     pub expiry_ms: i64,
-    /// In Base64, this is the password.
+    /// The HMAC of the token. Its Base64 text is the password.
     pub hmac: Vec<u8>,
 }

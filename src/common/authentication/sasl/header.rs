@@ -1,6 +1,7 @@
-//! The header of a first message (RFC 5801), and the escapes of user names in it and in SCRAM.
+//! The GS2 header (RFC 5801) that begins the first message of SCRAM and OAUTHBEARER, and the
+//! escaping of user names.
 
-/// The header of a client without channel binding that acts as itself.
+/// The header of a client that uses no channel binding and names no authorization id.
 pub(super) const PLAIN_HEADER: &str = "n,,";
 
 /// Returns the user as whom the client wants to act, if any, and the text after the header. Like

@@ -1,4 +1,5 @@
-//! Invents the salt of an unknown SCRAM user, in the form of a real user's salt.
+//! Invents a salt for an unknown SCRAM user that looks like a real user's, so that the challenge
+//! does not reveal which users exist.
 
 use barnabas_security::scram::{Mechanism, salt_from};
 
@@ -13,9 +14,12 @@ const ALPHABETS: [&[u8]; 5] = [
     b"0123456789abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ-_",
 ];
 
-/// A salt that is the same for a name at every attempt and on every node. To recognize it, a client
-/// needs the id of the cluster and the salt of the example. A stored key would be more secret, but
-/// would let strangers test guesses of its password offline.
+/// Returns a salt with the length and alphabet of `example`, the salt of a real user. It is the
+/// same for a name at every attempt and on every node.
+///
+/// To recognize it as invented, a client needs the cluster id and the example. Deriving it from a
+/// stored key would be more secret, but would let strangers test guesses of that user's password
+/// offline.
 pub(super) fn invent_salt(name: &str, example: &[u8], cluster_id: &str) -> Vec<u8> {
     let key = [cluster_id.as_bytes(), example].concat();
     let seed = Mechanism::Sha256.sign(&key, name.as_bytes());
@@ -25,7 +29,7 @@ pub(super) fn invent_salt(name: &str, example: &[u8], cluster_id: &str) -> Vec<u
             .all(|it| alphabet.contains(it) || *it == b'=')
     };
     let alphabet = ALPHABETS.into_iter().find(fits);
-    // The salts of Kafka's tools are numbers, whose length varies.
+    // The salts of Kafka's tools are numbers of 130 bits in base 36, whose length varies.
     if alphabet == Some(BASE_36) && (22..=26).contains(&example.len()) {
         return salt_from(&seed);
     }

@@ -1,4 +1,5 @@
-//! Reads the system properties, and the JAAS file that they name.
+//! Reads Java system properties from the environment variables of Kafka's scripts, and the JAAS
+//! file that they name.
 
 use std::path::Path;
 
@@ -28,7 +29,7 @@ pub fn read_system_properties() -> RawOptions {
     RawOptions(properties)
 }
 
-/// Waits for the disk if the properties name a file.
+/// Combines the system properties with the JAAS file that they name, if any. Blocks on disk I/O.
 pub fn read_environment(system_properties: RawOptions) -> JavaEnvironment {
     JavaEnvironment {
         jaas_file: system_properties
@@ -38,7 +39,8 @@ pub fn read_environment(system_properties: RawOptions) -> JavaEnvironment {
     }
 }
 
-/// Java also takes a URL, and a second equals sign, which turns off its other JAAS files.
+/// The file path in the value of the JAAS property. Java also accepts a `file:` URL, and a leading
+/// equals sign, which turns off its other JAAS files.
 fn path_of(location: &str) -> &str {
     let path = location.strip_prefix('=').unwrap_or(location);
     path.strip_prefix("file:").unwrap_or(path)

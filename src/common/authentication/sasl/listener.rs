@@ -27,9 +27,11 @@ pub struct ListenerSasl {
     pub frame_limit: usize,
     /// How long the response to a failed login is delayed, which slows down guessing.
     pub failure_delay: Duration,
+    /// The cache of HTTP passwords that were verified recently, created on first use.
     verified: OnceLock<Box<VerifiedLogins>>,
 }
 
+/// One SASL mechanism of a listener, with its settings.
 pub struct EnabledMechanism {
     mechanism: SaslMechanism,
     check: Check,
@@ -37,6 +39,7 @@ pub struct EnabledMechanism {
     session_ms_max: Option<i64>,
 }
 
+/// How a mechanism checks the credentials of a client.
 enum Check {
     Plain(Passwords),
     Scram(scram::Mechanism),
@@ -80,7 +83,7 @@ impl ListenerSasl {
         })
     }
 
-    /// Starts the tasks that keep the keys of tokens current.
+    /// Starts the tasks that refresh the keys with which OAuth tokens are verified.
     pub fn start(&self, tasks: &Tasks) {
         for enabled in &self.mechanisms {
             if let Check::OAuth(check) = &enabled.check {
@@ -97,7 +100,8 @@ impl ListenerSasl {
         })
     }
 
-    /// Whether tokens need no signature, although the options do not say so.
+    /// Whether the listener accepts unsigned tokens by default, and not because the options ask for
+    /// it.
     pub(crate) fn implies_unsecured_tokens(&self) -> bool {
         let mut checks = self.mechanisms.iter().map(|it| &it.check);
         checks.any(|it| matches!(it, Check::OAuth(check) if check.is_unsecured_by_default()))
@@ -111,8 +115,9 @@ impl ListenerSasl {
         self.mechanisms.iter().find(|it| it.name() == name)
     }
 
-    /// Checks a password of HTTP with each mechanism that has passwords. This blocks for milliseconds,
-    /// unless the same login was verified lately.
+    /// Checks the name and password of HTTP Basic authentication with PLAIN and SCRAM. This blocks
+    /// for milliseconds, unless the same password was verified recently. An error includes the name
+    /// of the mechanism that has the user, if any.
     pub fn check_password(
         &self,
         stored: &dyn StoredCredentials,
@@ -132,7 +137,8 @@ impl ListenerSasl {
         Ok(identity)
     }
 
-    /// A rejection comes from the first mechanism that has the user, and with the name of that one.
+    /// Tries each mechanism in turn. If all fail, it returns the rejection and the name of the
+    /// first one that has this user.
     fn verify_password(
         &self,
         stored: &dyn StoredCredentials,
@@ -239,15 +245,17 @@ impl EnabledMechanism {
     }
 }
 
-/// The server's side of one login. No step but [`Step::Challenge`] may be followed by another.
+/// The server's side of one login. Only after a `Step::Challenge` may `step` be called again.
 pub struct Exchange<'a> {
     check: &'a Check,
     stored: &'a dyn StoredCredentials,
+    /// The state of SCRAM between its two messages.
     challenged: Option<Box<Challenged>>,
 }
 
 impl Exchange<'_> {
-    /// Handles a message of the client. This waits only for new keys of a token's issuer.
+    /// Handles a message of the client. It waits only if it needs new keys from the issuer of a
+    /// token.
     pub async fn step(&mut self, message: &[u8]) -> Step {
         let result = match (self.check, self.challenged.take()) {
             (Check::Plain(passwords), _) => passwords

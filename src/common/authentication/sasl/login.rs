@@ -15,7 +15,8 @@ use barnabas_security::scram;
 /// A mechanism with its credentials.
 pub struct Login {
     mechanism: SaslMechanism,
-    /// Without credentials a node starts all the same, since it may never connect to another.
+    /// The credentials, or the error for their absence. A node starts without them, since it may
+    /// never connect to another.
     secret: Result<Secret, ConfigError>,
 }
 
@@ -105,7 +106,8 @@ impl Login {
         self.mechanism.name()
     }
 
-    /// Returns the first message. Without a valid token, this waits for its issuer.
+    /// Begins a login, and returns its first message. For OAUTHBEARER without a valid token, this
+    /// waits until the issuer has provided one.
     pub async fn begin(&self) -> Result<(LoginExchange<'_>, Vec<u8>), LoginError> {
         let secret = self.secret.as_ref();
         let secret = secret.map_err(|why| LoginError::NoCredentials(why.clone()))?;
@@ -158,7 +160,8 @@ impl LoginExchange<'_> {
             State::Proved(signature) => verify_slices_are_equal(response, &signature)
                 .map(|()| None)
                 .map_err(|_| LoginError::WrongSignature),
-            // The response describes an error, whose code follows after this acknowledgement.
+            // A response that is not empty describes an error. The server sends the error code
+            // after the client's acknowledgement.
             State::TokenSent if !response.is_empty() => Ok(Some(oauth::ACKNOWLEDGEMENT.into())),
             State::TokenSent | State::Finished => Ok(None),
         }

@@ -12,7 +12,8 @@ use barnabas_security::principal::Principal;
 
 pub(super) const UNKNOWN_USER: &str = "the JAAS entry of the listener has no such user";
 
-/// The users of a listener. Digests have one length, so a comparison does not show a password's.
+/// The SHA-256 digest of each user's password. Digests all have the same length, so the time of a
+/// comparison does not reveal that of a password.
 pub(super) struct Passwords(HashMap<String, Digest>);
 
 impl Passwords {
@@ -39,6 +40,8 @@ impl Passwords {
         }
         let given = hash(password);
         let expected = self.0.get(name);
+        // The comparison also runs for an unknown user, so that its time does not reveal who
+        // exists.
         let is_equal = verify_slices_are_equal(given.as_ref(), expected.unwrap_or(&given).as_ref());
         let cause = match (expected, is_equal) {
             (None, _) => Some(UNKNOWN_USER),

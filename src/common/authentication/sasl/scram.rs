@@ -28,6 +28,7 @@ const FIRST_MESSAGE_BYTES_MAX: usize = 8 << 10;
 pub(super) struct Challenged {
     mechanism: Mechanism,
     name: String,
+    /// The client's nonce followed by the server's.
     nonce: String,
     client_nonce_len: usize,
     /// The first two messages, which the proof signs.
@@ -36,14 +37,16 @@ pub(super) struct Challenged {
     authorization_id: Option<String>,
 }
 
+/// What the proof of the client is checked against.
 enum Expected {
     User(Keys),
-    /// Deriving the keys of a token is slow, so it waits for the proof.
+    /// A delegation token. Deriving its keys is slow, so that is done only when the proof arrives.
     Token {
         password: String,
         owner: Identity,
     },
-    /// No proof is right. Kafka refuses the first message, and so shows which users exist.
+    /// An unknown user, for whom no proof is accepted. The exchange continues with another user's
+    /// keys, whereas Kafka refuses the first message and so reveals which users exist.
     UnknownUser(Keys),
 }
 
@@ -96,8 +99,8 @@ impl Challenged {
             nonce,
             proof,
         } = parse_final_message(message).ok_or_else(malformed)?;
-        // librdkafka before 2.6.1 repeats its own nonce in front. Kafka accepted that until 3.8, and
-        // the proof covers the nonce of the server all the same.
+        // librdkafka before 2.6.1 repeats its own nonce in front of the combined one. Kafka
+        // accepted that until 3.8. It is safe, because the proof still covers the server's nonce.
         let without_repetition = nonce.strip_prefix(&self.nonce[..self.client_nonce_len]);
         if nonce != self.nonce && without_repetition != Some(&self.nonce) {
             return Err(Rejection::because("the nonce is that of another login"));
@@ -119,6 +122,8 @@ impl Challenged {
             Expected::UnknownUser(keys) => (keys, None),
         };
         let signed = format!("{},{without_proof}", self.transcript);
+        // The proof is the client key XOR this mask, and the stored key is the hash of the client
+        // key (RFC 5802, section 3).
         let mask = mechanism.sign(&keys.stored, signed.as_bytes());
         let stored_key = mechanism.hash(&xor(&proof, &mask));
         let is_right = verify_slices_are_equal(&stored_key, &keys.stored).is_ok();
@@ -144,6 +149,8 @@ struct Found {
     expected: Expected,
 }
 
+/// Looks up a user. An unknown one gets an invented salt, so that the challenge looks like a real
+/// one.
 fn find_user(
     mechanism: Mechanism,
     name: &str,
@@ -166,7 +173,8 @@ fn find_user(
     })
 }
 
-/// Token ids are random, so a refusal of the first message shows nothing that could be guessed.
+/// Looks up a delegation token. Unlike an unknown user, an unknown token is refused at once: token
+/// ids are random, so that reveals nothing that could be guessed.
 fn find_token(
     id: &str,
     stored: &dyn StoredCredentials,
@@ -178,7 +186,7 @@ fn find_token(
     if token.expiry_ms <= now_ms {
         return Err("the delegation token has expired");
     }
-    // A client may name any owner, and controllers grant this one everything.
+    // The creator of a token may name any owner, and this principal is a super user.
     if token.owner == Principal::DECLARED {
         return Err("the owner of the delegation token is reserved for brokers");
     }

@@ -47,7 +47,7 @@ impl Rejection {
         }
     }
 
-    /// A rejection whose cause the client may know.
+    /// A rejection whose cause is also sent to the client.
     pub fn with_open_cause(message: impl Into<String>) -> Self {
         let message = message.into();
         Self::because(message.clone()).with_message(message)

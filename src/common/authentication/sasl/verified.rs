@@ -1,5 +1,5 @@
-//! The logins of HTTP that were verified lately. HTTP Basic repeats the password in each request,
-//! and deriving the keys of SCRAM from it takes milliseconds.
+//! A cache of the HTTP passwords that were verified recently. HTTP Basic repeats the password in
+//! each request, and deriving the keys of SCRAM from it takes milliseconds.
 //!
 //! An entry is found by an HMAC, under a random key, of the name, the password and the credentials
 //! that the cluster stores for the name. So no password is kept, and an entry no longer matches once
@@ -38,8 +38,11 @@ impl VerifiedLogins {
         }
     }
 
+    /// The cache key for a password and the stored credentials of its user.
     pub(super) fn digest(&self, snapshot: &CredentialSnapshot<'_>, password: &str) -> Vec<u8> {
         let mut context = hmac::Context::with_key(&self.key);
+        // Each field is preceded by its length, so that different fields cannot yield the same
+        // bytes.
         let mut add = |field: &[u8]| {
             context.update(&field.len().to_be_bytes());
             context.update(field);
@@ -73,7 +76,7 @@ impl VerifiedLogins {
         let now = clock::now();
         logins.retain(|_, it| now < it.expires);
         if logins.len() >= LOGINS_MAX {
-            // The order of digests is arbitrary.
+            // This evicts an arbitrary entry, since the order of digests is random.
             logins.pop_first();
         }
         let expires = now + LIFETIME;

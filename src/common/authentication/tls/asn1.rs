@@ -22,12 +22,12 @@ const CONSTRUCTED: u8 = 0x20;
 /// The number of values with indefinite length that may contain each other.
 const MAX_INDEFINITE_DEPTH: u8 = 16;
 
-/// The tag of a value that the type does not name: `[number]` around another value.
+/// The tag of the context-specific field `[number]` that wraps another value.
 pub(super) const fn explicit(number: u8) -> u8 {
     0xa0 | number
 }
 
-/// The tag of a simple value whose type is known from `[number]`.
+/// The tag of the context-specific field `[number]` that replaces the tag of a primitive value.
 pub(super) const fn implicit(number: u8) -> u8 {
     0x80 | number
 }
@@ -147,6 +147,8 @@ pub(super) fn encode(tag: u8, parts: &[&[u8]]) -> Vec<u8> {
         Ok(short @ 0..0x80) => encoding.push(short),
         _ => {
             let digits = length.to_be_bytes().into_iter().skip_while(|it| *it == 0);
+            // The long form of a length: 0x80 plus the number of its bytes, followed by these
+            // bytes.
             encoding.push(digits.clone().fold(0x80, |size, _| size + 1));
             encoding.extend(digits);
         }
@@ -155,6 +157,7 @@ pub(super) fn encode(tag: u8, parts: &[&[u8]]) -> Vec<u8> {
     encoding
 }
 
+/// Splits the first value off `bytes`. `depth` counts the enclosing values of indefinite length.
 fn split_value(bytes: &[u8], depth: u8) -> Result<(Value<'_>, &[u8]), Malformed> {
     let (&tag, after_tag) = bytes.split_first().ok_or(Malformed)?;
     // Tags of several bytes do not occur in certificates and key stores.
@@ -202,6 +205,7 @@ fn split_indefinite_value<'a>(
     Ok((value_of(bytes, tag, content, rest), rest))
 }
 
+/// Builds the value that spans `bytes` up to `rest`.
 fn value_of<'a>(bytes: &'a [u8], tag: u8, content: &'a [u8], rest: &[u8]) -> Value<'a> {
     let encoding = bytes.get(..bytes.len() - rest.len()).unwrap_or(bytes);
     Value {

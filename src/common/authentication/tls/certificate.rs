@@ -1,7 +1,7 @@
 //! The fields of X.509 certificates that decide about keys, names and trust.
 //!
-//! rustls parses only certificates of version 3 and keeps their names to itself, while `openssl x509
-//! -req` writes version 1 unless it is told otherwise.
+//! They are parsed here because rustls accepts only certificates of version 3 and does not expose
+//! their names, while `openssl x509 -req` writes version 1 by default.
 
 use std::net::IpAddr;
 

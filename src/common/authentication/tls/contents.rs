@@ -12,7 +12,7 @@ pub(super) struct KeyStore {
     pub(super) trusted: Vec<TrustedCertificate>,
 }
 
-/// A private key with the certificates that prove it, those of the signers last.
+/// A private key with its certificate chain: its own certificate first, then those of the signers.
 #[derive(Debug)]
 pub(super) struct KeyEntry {
     pub(super) alias: String,

@@ -1,4 +1,5 @@
-//! Why the certificate of a client or server is not accepted, in words that name the way out.
+//! The reasons for refusing the certificate of a client or server. Each message says how to fix the
+//! problem.
 
 use std::sync::Arc;
 
@@ -99,7 +100,8 @@ impl Distrust {
         Self::Algorithm(name.to_owned())
     }
 
-    /// The reason in an error of a handshake, which a verifier or rustls itself has made.
+    /// Extracts the reason from the certificate error of a handshake, whether one of our verifiers
+    /// or rustls has raised it.
     #[expect(clippy::wildcard_enum_match_arm, reason = "rustls may add errors")]
     pub(super) fn from_rustls(error: &CertificateError) -> Option<Self> {
         Some(match error {

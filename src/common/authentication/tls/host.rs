@@ -53,8 +53,8 @@ pub(super) fn is_host_name(name: &str) -> bool {
     })
 }
 
-/// Compares a host with a name in a certificate. Stars in the first of several labels stand for any
-/// part of that label.
+/// Whether `host` matches a name in a certificate. A `*` in the first of several labels matches any
+/// characters within that label.
 pub(super) fn matches(name: &str, host: &str) -> bool {
     let name = name.to_ascii_lowercase();
     let host = host.trim_end_matches('.').to_ascii_lowercase();
@@ -66,6 +66,7 @@ pub(super) fn matches(name: &str, host: &str) -> bool {
     }
 }
 
+/// Matches one label against a pattern with any number of `*` wildcards.
 fn matches_label(pattern: &str, label: &str) -> bool {
     let Some((first, after)) = pattern.split_once('*') else {
         return pattern == label;

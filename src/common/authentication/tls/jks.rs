@@ -31,6 +31,7 @@ pub(super) fn read(
         .ok_or(StoreError::Damaged)?;
     let (content, expected) = file.split_at(content_len);
     if let Some(password) = password {
+        // This fixed phrase is part of the digest in the JKS format.
         let parts = [&utf16(password)[..], b"Mighty Aphrodite", content];
         if sha1(&parts) != expected {
             return Err(StoreError::WrongPassword);
@@ -75,6 +76,7 @@ pub(super) fn read(
     Ok(store)
 }
 
+/// A reader for the unread bytes of a JKS file.
 struct Fields<'a>(&'a [u8]);
 
 impl<'a> Fields<'a> {
@@ -89,11 +91,13 @@ impl<'a> Fields<'a> {
         Ok(digits.fold(0, |sum, digit| sum << 8 | u32::from(*digit)))
     }
 
+    /// Reads bytes that are preceded by a 32-bit length.
     fn block(&mut self) -> Result<&'a [u8], StoreError> {
         let length = self.number()?.try_into().map_err(|_| StoreError::Damaged)?;
         self.take(length)
     }
 
+    /// Reads a string that is preceded by a 16-bit length.
     fn text(&mut self) -> Result<String, StoreError> {
         let length = self.take(2)?.iter();
         let length = length.fold(0, |sum, digit| sum << 8 | usize::from(*digit));
@@ -109,8 +113,8 @@ impl<'a> Fields<'a> {
     }
 }
 
-/// Decrypts a private key: 20 bytes of salt, the key combined with a chain of digests of the
-/// password, and a digest of the password and the decrypted key.
+/// Decrypts a private key. The data consists of 20 bytes of salt, the key XORed with a chain of
+/// SHA-1 digests of the password and the salt, and a digest of the password and the plain key.
 fn decrypt_key(encrypted: &[u8], password: &str) -> Result<Vec<u8>, StoreError> {
     let mut info = Asn1Reader::new(encrypted).sequence()?;
     if info.sequence()?.oid()? != KEY_PROTECTOR {

@@ -87,8 +87,9 @@ impl ResolvesServerCert for Keys {
     }
 }
 
-/// A client offers the first key with a signer that the server names, and none if no key has one, as
-/// Java does. A key also fits if the server names its certificate itself.
+/// A client offers the first key whose chain has an issuer that the server has named, and none if
+/// no key has one, as Java does. A key also fits if the server has named the subject of its
+/// certificate.
 impl ResolvesClientCert for Keys {
     fn resolve(&self, names: &[&[u8]], schemes: &[SignatureScheme]) -> Option<Arc<CertifiedKey>> {
         let requested: Vec<_> = names.iter().filter_map(|it| comparable(it)).collect();
@@ -106,11 +107,12 @@ impl ResolvesClientCert for Keys {
     }
 }
 
-/// Java compares names without regard to case and to the type of their strings.
+/// A distinguished name in a form for comparison. Java ignores case and the ASN.1 types of strings.
 fn comparable(name: &[u8]) -> Option<String> {
     Some(format_name(name, ",").ok()?.to_lowercase())
 }
 
+/// Loads a private key, and checks that it belongs to the first certificate of its chain.
 fn certified_key(entry: &KeyEntry, provider: &CryptoProvider) -> Result<CertifiedKey, TlsError> {
     let alias = || entry.alias.clone();
     let first = entry

@@ -1,8 +1,9 @@
 //! The TLS settings of listeners. They can be replaced while the node runs: by changed options, and
 //! when a file changes, which Kafka notices only when options change.
 //!
-//! New settings that cannot be used leave the old ones in place, unless only the new ones require
-//! certificates. Connections keep the settings that they started with.
+//! If new settings cannot be used, the old ones stay in place. The exception is old settings that
+//! would admit clients which the new ones refuse: the listener is then *closed*, and every
+//! handshake fails. Connections keep the settings that they started with.
 
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
@@ -44,22 +45,25 @@ pub struct ListenerTls {
 
 struct Loaded {
     reloader: Reloader,
-    /// Whether the options are only those of the configuration file, at the start of the node.
+    /// Whether the settings are still those of the configuration file, because the options that
+    /// were set at run time have not been applied since the node started.
     is_from_file: bool,
-    /// Whether every handshake fails, since options require certificates and cannot be used.
+    /// Whether every handshake fails, because stricter options for client certificates cannot be
+    /// used.
     is_closed: bool,
     /// The options that could not be used, if a change of their files can make them usable.
     unapplied: Option<TlsOptions>,
 }
 
 impl Loaded {
-    /// Whether certificates should be required, and are not.
+    /// Whether `wanted` requires client certificates while the settings in use do not.
     fn ignores(&self, wanted: ClientAuth) -> bool {
         wanted == ClientAuth::Required && self.reloader.settings().options.client_auth != wanted
     }
 
-    /// Whether the node has started with the trust store of the file, which stored options have
-    /// replaced. That store may admit clients that were refused before the restart.
+    /// Whether the listener still uses the trust store of the configuration file, although options
+    /// set at run time have replaced it with `wanted`. The old store may admit clients that were
+    /// refused before the restart.
     fn has_replaced_trust(&self, wanted: Result<&Option<Store>, &ConfigError>) -> bool {
         let used = &self.reloader.settings().options;
         self.is_from_file
@@ -115,10 +119,11 @@ impl ListenerTls {
             .collect()
     }
 
-    /// The settings for a connection to the listener with this name on another node.
+    /// The settings for a connection to the listener with this name on another node. It also marks
+    /// this listener as one between nodes.
     pub(super) fn client_config(&self) -> Result<Arc<rustls::ClientConfig>, TlsError> {
         let reloader = &mut self.loaded.lock().reloader;
-        // Brokers can join a node that has started alone.
+        // A node that has started alone can be joined by others, so this may be the first such use.
         reloader.users = Users::Nodes;
         reloader.client_config()
     }
@@ -137,8 +142,9 @@ impl ListenerTls {
         self.loaded.lock().reloader.check(&options)
     }
 
-    /// Uses new options, and reads files that have changed. The first update comes at the start of
-    /// the node, with the options that were set at run time before: all of them apply.
+    /// Applies new options, and reads files that have changed. The first update happens when the
+    /// node starts, with the options that were set at run time before the restart. It applies all
+    /// of them.
     fn update(&self, config: &BrokerConfig) -> Result<(), TlsError> {
         let mut loaded = self.loaded.lock();
         let options = TlsOptions::of_listener(config, &self.listener).inspect_err(|_| {
@@ -154,13 +160,16 @@ impl ListenerTls {
         self.apply_or_close(&mut loaded, options)
     }
 
+    /// Makes every new handshake fail.
     fn close(&self, loaded: &mut Loaded) {
-        // Without a certificate of its own, a server neither begins nor resumes a session.
+        // A resolver without certificates makes the server refuse both new and resumed sessions.
         Arc::make_mut(&mut self.server_config.write()).cert_resolver =
             Arc::new(ResolvesServerCertUsingSni::new());
         loaded.is_closed = true;
     }
 
+    /// Applies options. If they cannot be used and the old settings would admit too many clients,
+    /// it closes the listener. Otherwise it reopens a closed one.
     fn apply_or_close(&self, loaded: &mut Loaded, options: TlsOptions) -> Result<(), TlsError> {
         let applied = self.apply(&mut loaded.reloader, options.clone(), loaded.is_from_file);
         if loaded.ignores(options.client_auth)
@@ -183,6 +192,9 @@ impl ListenerTls {
         applied
     }
 
+    /// Replaces all settings if the options for the handshake have changed, and otherwise only the
+    /// changed stores. `is_first` marks the first update after the start, which skips the checks
+    /// for compatibility with the old certificates.
     fn apply(
         &self,
         reloader: &mut Reloader,
@@ -204,7 +216,8 @@ impl ListenerTls {
             reloader.read_all(&options)?
         };
         if reloader.users == Users::Nodes {
-            // Changes are checked against this trust store. Connections report one that is unusable.
+            // Later changes are checked against this trust store, so it is read now. If it is
+            // unusable, the connections that need it report that.
             let _ = settings.load_trust();
         }
         *self.server_config.write() = Arc::new(settings.server_config()?);
@@ -216,7 +229,7 @@ impl ListenerTls {
     fn reload_changed_files(&self) {
         let mut loaded = self.loaded.lock();
         if let Some(options) = loaded.unapplied.clone() {
-            // The update has logged the cause.
+            // The error is ignored, because `update` has already reported it.
             let _ = self.apply_or_close(&mut loaded, options);
         } else if !loaded.is_closed
             && let Err(why) = self.refresh(&mut loaded.reloader)
@@ -228,6 +241,7 @@ impl ListenerTls {
         }
     }
 
+    /// Reads the stores that have changed, and uses them for new connections.
     fn refresh(&self, reloader: &mut Reloader) -> Result<(), TlsError> {
         if reloader.refresh() {
             *self.server_config.write() = Arc::new(reloader.settings().server_config()?);
@@ -285,9 +299,9 @@ impl TlsListeners {
     /// Checks that the listeners between nodes accept their own certificates. The error names the
     /// listener.
     ///
-    /// Other nodes may have other stores, so a failure is a warning. Only a voter whose certificate
-    /// lacks a usage does not start: it is client and server of the other voters, and no trusted
-    /// authority can make up for that.
+    /// Other nodes may have other stores, so a failure is only a warning. The exception is a voter
+    /// whose certificate lacks a required key usage, which does not start. It is both client and
+    /// server of the other voters, and no trust store can make up for the missing usage.
     pub fn check_between_nodes(
         &self,
         config: &BrokerConfig,

@@ -90,7 +90,8 @@ impl MappingRules {
     }
 }
 
-/// A name for the log. Its backslashes stay, since operators copy it into rules.
+/// Escapes the control characters in a name for the log. Backslashes stay as they are, since
+/// operators copy the name into rules.
 fn without_control_characters(name: &str) -> String {
     let escape = |c: char| {
         if c.is_control() {
@@ -183,7 +184,7 @@ fn split_at_comma(text: &str) -> (&str, &str) {
     (rule.trim_end(), after.trim_start())
 }
 
-/// What follows the comma after a complete rule; `None` if the text continues otherwise.
+/// Skips the comma that ends a rule. Returns `None` if other text precedes that comma.
 fn skip_comma(text: &str) -> Option<&str> {
     match split_at_comma(text) {
         ("", after) => Some(after),
@@ -211,6 +212,7 @@ impl Replacement {
             replaced.push_str(name.get(copied..all.start())?);
             expand(&self.template, &self.pattern, &found, &mut replaced)?;
             copied = all.end();
+            // After an empty match, the search moves on by one character.
             from = if all.is_empty() {
                 all.end()
                     + name
@@ -234,8 +236,9 @@ impl Replacement {
     }
 }
 
-/// Appends the template with its references to groups replaced. A backslash escapes one character.
-/// A reference to a group that the pattern does not have stays as it is, unless it has no groups.
+/// Appends the template to `text`, with its references to groups replaced. A backslash escapes one
+/// character. A number for which the pattern has no group stays as it is; if the pattern has no
+/// groups at all, that is an error.
 fn expand(template: &str, pattern: &Regex, found: &Captures<'_>, text: &mut String) -> Option<()> {
     let groups = found.len() - 1;
     let mut rest = template.chars();

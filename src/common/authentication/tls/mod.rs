@@ -85,7 +85,8 @@ pub fn client_config_with_system_trust(
     settings.client_config().map(Arc::new)
 }
 
-/// An HTTP client needs settings for TLS even for plain HTTP, which must work without any authority.
+/// TLS settings that trust no server. An HTTP client needs some settings even for plain HTTP, which
+/// must work on a system without CA certificates.
 pub fn client_config_without_trust() -> Arc<rustls::ClientConfig> {
     let provider = Arc::new(rustls::crypto::aws_lc_rs::default_provider());
     let config = rustls::ClientConfig::builder_with_provider(provider)

@@ -19,7 +19,8 @@ pub struct OutgoingTls {
     /// The listener of that name, if this node has one. Connections then use its stores, so that a
     /// store which it has refused is not used either.
     own_listener: Option<Arc<ListenerTls>>,
-    /// The stores without such a listener, from the first connection on.
+    /// The stores for these connections if this node has no such listener. They are loaded by the
+    /// first connection.
     reloader: Mutex<Option<Reloader>>,
 }
 
@@ -48,8 +49,9 @@ impl OutgoingTls {
         let mut current = self.reloader.lock();
         let reloader = match current.take() {
             None => load()?,
-            // The first connection precedes the options that were set at run time, so these may be
-            // several renewals ahead.
+            // The first connection is made before the options that were set at run time are known.
+            // These may be several certificate renewals ahead, so they are loaded without comparing
+            // them with the old stores.
             Some(old) if old.settings().options != options => load().unwrap_or(old),
             Some(old) => old,
         };

@@ -16,8 +16,9 @@ use super::asn1::{self, Reader};
 use super::contents::StoreError;
 use super::name::write_oid;
 
-/// The iterations that the derivation of keys for one store may still take. Files choose the number
-/// of iterations themselves; `keytool` and `openssl` write 2,048 to 10,000 for each part.
+/// A budget of key derivation iterations for one store, which keeps a file from taking unlimited
+/// time to read. Files choose their own counts; `keytool` and `openssl` write 2,048 to 10,000 for
+/// each part.
 pub(super) struct Effort {
     iterations_left: u32,
 }
@@ -31,6 +32,7 @@ impl Default for Effort {
 }
 
 impl Effort {
+    /// Deducts `iterations` from the budget and returns them. Zero counts as a damaged file.
     pub(super) fn spend(&mut self, iterations: u32) -> Result<NonZeroU32, StoreError> {
         let left = self.iterations_left.checked_sub(iterations);
         self.iterations_left = left.ok_or(StoreError::TooExpensive)?;
@@ -52,7 +54,8 @@ pub(super) fn decrypt_key(
         return Err(StoreError::WrongKeyPassword);
     }
     let key = key?;
-    // Any key decrypts one in 256 texts to something with a valid end.
+    // A wrong password yields valid padding about once in 256 times, so the structure of the result
+    // is checked too.
     match Reader::new(&key).expect(asn1::SEQUENCE) {
         Ok(_) => Ok(key),
         Err(_) => Err(StoreError::WrongKeyPassword),
@@ -88,7 +91,8 @@ impl<'a> Password<'a> {
     }
 }
 
-/// Decrypts data by an `AlgorithmIdentifier`. A wrong password is found out by the padding.
+/// Decrypts data with the method in an `AlgorithmIdentifier`. A wrong password shows as invalid
+/// padding.
 pub(super) fn decrypt(
     mut algorithm: Reader<'_>,
     data: &[u8],
@@ -209,7 +213,8 @@ pub(super) fn derive_pkcs12(
             derived.truncate(length);
             return derived;
         }
-        // Each block of the input is increased by the hash and one.
+        // Each block of the input, as a big-endian number, is increased by the repeated hash plus
+        // one.
         let addend: Vec<u8> = hash.as_ref().iter().copied().cycle().take(block).collect();
         for part in input.chunks_mut(block) {
             let mut carry = 1;

@@ -2,6 +2,8 @@
 //!
 //! `p12-keystore`, the library for such files, depends on pre-releases, accepts only one password,
 //! and lets a file choose how long reading takes.
+//!
+//! The file consists of *bags*, each of which holds a key, a certificate or further bags.
 
 use aws_lc_rs::{constant_time, digest, hmac};
 use rustls::pki_types::{CertificateDer, PrivatePkcs8KeyDer};
@@ -38,6 +40,7 @@ pub(super) fn read(
         && let Some(mac) = outer.optional(asn1::SEQUENCE)?
         && !is_authentic(mac.reader(), &content, given, &mut effort)?
     {
+        // Programs encode an empty password in two ways, so the other one is tried too.
         let bare = Password::without_terminator();
         let is_empty = given.is_empty();
         if !is_empty || !is_authentic(mac.reader(), &content, &bare, &mut effort)? {
@@ -166,6 +169,7 @@ impl Bags<'_> {
         pbe::decrypt(algorithm, &encrypted, password, &mut self.effort)
     }
 
+    /// Collects the keys and certificates in a sequence of bags. `depth` counts the enclosing bags.
     fn read(&mut self, mut reader: Reader<'_>, depth: u8) -> Result<(), StoreError> {
         let mut bags = reader.sequence()?;
         while !bags.is_at_end() {
@@ -218,8 +222,8 @@ impl Bags<'_> {
             }
         });
         let keys = keys.collect();
-        // Java marks the certificates that it trusts. OpenSSL does not, so without any mark and
-        // without keys, all certificates are meant.
+        // Java marks the certificates that it trusts, and OpenSSL does not. So in a file without
+        // marks and without keys, all certificates count as trusted.
         let has_no_marks = !self
             .certificates
             .iter()
@@ -245,6 +249,7 @@ impl Bags<'_> {
         all.find(|(other, _)| other.key_id == key.key_id)
     }
 
+    /// The chain that begins with `first`, as far as the file has the issuers.
     fn chain_from(&self, first: &CertificateDer<'static>) -> Vec<CertificateDer<'static>> {
         let mut chain = vec![first.clone()];
         while chain.len() < MAX_CHAIN
@@ -256,8 +261,8 @@ impl Bags<'_> {
         chain
     }
 
-    /// Among certificates with the name of the issuer, the one whose key has signed, and among
-    /// renewals of that one the one that expires last.
+    /// Finds the issuer's certificate by its name. If several have that name, it prefers one whose
+    /// key has made the signature, and then the one that expires last.
     fn issuer_of(&self, issued: &[u8]) -> Option<&CertificateDer<'static>> {
         let issued = Certificate::parse(issued).ok();
         let issued = issued.filter(|it| it.issuer != it.subject)?;

@@ -19,7 +19,8 @@ const FLIGHTS: usize = 4;
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct Failure {
     pub(super) cause: String,
-    /// Whether a certificate is signed by a trusted authority, but not for the side that it is on.
+    /// Whether the certificate is trusted, but its key usage does not allow its role as client or
+    /// server.
     pub(super) is_wrong_usage: bool,
 }
 

@@ -1,8 +1,9 @@
 //! Replaces the stores of a listener, or of the connections to one, while the node runs.
 //!
-//! Each store is replaced by itself, so that a refused key store does not keep an authority trusted.
-//! A refused store is tried again at every refresh and reported once: its cause may be the owner of
-//! the file, or a trust store that changes later.
+//! The key store and the trust store are replaced independently, so that an unusable key store does
+//! not keep a removed authority trusted. A refused store is tried again at every refresh, because
+//! the cause may be the ownership of its file or a trust store that changes later. It is logged
+//! only once.
 
 use std::sync::Arc;
 
@@ -37,6 +38,7 @@ pub(super) struct Reloader {
     listener: String,
     pub(super) users: Users,
     settings: Settings,
+    /// The latest options. Their stores differ from those in `settings` while a change is refused.
     wanted: TlsOptions,
     /// The last refusal of each store that was logged, in the order of [`ROLES`].
     reported: [Option<(Option<FileVersion>, String)>; 2],
@@ -88,7 +90,7 @@ impl Reloader {
         Ok(())
     }
 
-    /// Makes refreshes follow the stores in new options.
+    /// Sets the options whose stores the next `refresh` reads.
     pub(super) fn follow(&mut self, options: TlsOptions) {
         self.wanted = options;
     }
@@ -129,7 +131,8 @@ impl Reloader {
         has_changed
     }
 
-    /// The settings of a listener for other handshakes, if they may replace the current ones.
+    /// Loads all settings anew, for a change beyond the stores. Fails unless they may replace the
+    /// current ones.
     pub(super) fn read_all(&self, options: &TlsOptions) -> Result<Settings, TlsError> {
         let old = &self.settings;
         let mut new = Settings::load_for_listener(options.clone())?;
@@ -165,9 +168,11 @@ impl Reloader {
         Ok(new)
     }
 
-    /// Other nodes presumably have the current settings, and get the new ones later. That does not
-    /// hold if the current ones refuse each other: then the nodes differ, or the certificate has
-    /// expired and any renewal helps.
+    /// Checks with in-memory handshakes that nodes can still connect during a rolling change, when
+    /// some have the current settings and some the new ones.
+    ///
+    /// The check is skipped if the current settings refuse each other. Then either the nodes have
+    /// different stores, or the certificate has expired and any renewal helps.
     fn check_other_nodes(&self, new: &Settings) -> Result<(), TlsError> {
         let old = &self.settings;
         let clients_and_servers = match self.users {

@@ -22,6 +22,7 @@ use super::certificate::Certificate;
 
 const BASIC_CONSTRAINTS: &[u8] = &[0x55, 0x1d, 0x13];
 const CERTIFICATE_POLICIES: &[u8] = &[0x55, 0x1d, 0x20];
+/// The encoded field `version` of a certificate, in which the number 2 means version 3.
 const VERSION_3: &[u8] = &[explicit(0), 3, asn1::INTEGER, 1, 2];
 
 /// The place of a certificate in a chain.
@@ -35,8 +36,9 @@ pub(super) enum Place {
 #[derive(Debug)]
 pub(super) struct Restated<'a> {
     pub(super) der: CertificateDer<'static>,
-    /// The part of `der` that webpki takes for the signed one.
+    /// The part of `der` that webpki passes as the signed message.
     stated_part: Vec<u8>,
+    /// The original bytes that the issuer has signed.
     signed_part: &'a [u8],
 }
 
@@ -50,6 +52,8 @@ impl<'a> Restated<'a> {
         };
         while !fields.is_at_end() {
             let field = fields.value()?;
+            // Field 3 has the extensions. Fields 1 and 2 are the unique identifiers, which are
+            // dropped.
             if field.tag == explicit(3) {
                 stated.extend(extensions(field, place)?);
             } else if ![implicit(1), implicit(2)].contains(&field.tag) {
@@ -67,6 +71,7 @@ impl<'a> Restated<'a> {
     }
 }
 
+/// Encodes the extensions field again, with the changes listed at the top of this file.
 fn extensions(field: Value<'_>, place: Place) -> Result<Vec<u8>, Malformed> {
     let mut all = field.reader().sequence()?;
     let mut stated = Vec::new();
@@ -79,6 +84,7 @@ fn extensions(field: Value<'_>, place: Place) -> Result<Vec<u8>, Malformed> {
         match id {
             BASIC_CONSTRAINTS if place == Place::Peer => {}
             BASIC_CONSTRAINTS if is_authority_with_long_path(value) == Ok(true) => {
+                // The basic constraints `CA:TRUE` without a path length.
                 let authority = [asn1::SEQUENCE, 3, asn1::BOOLEAN, 1, 0xff];
                 let id = encode(asn1::OID, &[id]);
                 let value = encode(asn1::OCTET_STRING, &[&authority]);
@@ -96,7 +102,8 @@ fn is_authority_with_long_path(basic_constraints: &[u8]) -> Result<bool, Malform
     Ok(fields.expect(asn1::BOOLEAN)?.content == [0xff] && fields.small_integer()? > 255)
 }
 
-/// Java refuses critical policies with qualifiers, which are notices that a person should read.
+/// Whether a certificate policy has qualifiers, which are notices for people. Java refuses critical
+/// policies that have any, so those are left for webpki to refuse.
 fn has_qualifiers(policies: &[u8]) -> Result<bool, Malformed> {
     let mut policies = Reader::new(policies).sequence()?;
     while !policies.is_at_end() {

@@ -32,12 +32,14 @@ pub(super) struct Settings {
     keys: Option<Arc<Keys>>,
     /// `None` until it is needed: a listener that asks for no certificates may never use it.
     trust: Option<Arc<Trust>>,
+    /// The versions of the two files when they were read, by which changes are detected.
     key_file: Option<FileVersion>,
     trust_file: Option<FileVersion>,
 }
 
 impl Settings {
-    /// Reads the key store, if there is one. This and all that reads waits for the disk.
+    /// Reads the key store, if there is one. Like all methods here that read a store, it blocks on
+    /// disk I/O.
     pub(super) fn load(options: TlsOptions) -> Result<Self, TlsError> {
         let mut settings = Self {
             provider: provider(&options)?,
@@ -78,7 +80,8 @@ impl Settings {
         Ok(())
     }
 
-    /// Trusts the certificates of the own keys, whatever their names, in place of the trust store.
+    /// Replaces the trust store with the certificates of this side's own keys, and turns the host
+    /// name check off.
     pub(super) fn trust_own_keys(&mut self) -> Result<(), TlsError> {
         let keys = self.keys.as_ref().ok_or(TlsError::NoKeyStore)?;
         self.trust = Some(self.trust_in(keys.certificates())?);
@@ -89,7 +92,8 @@ impl Settings {
     /// Replaces one store by that of `options`. After an error nothing has changed.
     pub(super) fn read(&mut self, role: StoreRole, options: &TlsOptions) -> Result<(), TlsError> {
         let store = role.store(options);
-        // A file that changes while it is read is read again later.
+        // The version is taken before the read, so a file that changes meanwhile is read again
+        // later.
         let file = source::file_version(store);
         let contents = store.map(|store| source::read(store, role)).transpose()?;
         match role {
@@ -174,8 +178,8 @@ impl Settings {
             }
         };
         let mut config = builder.with_cert_resolver(keys);
-        // Clients resume sessions by tickets, for which this side keeps no memory. New settings have
-        // a new key for them, so that a client that is no longer trusted cannot resume.
+        // Clients resume sessions with tickets, so the server stores no sessions. New settings have
+        // a new ticket key, so that a client that is no longer trusted cannot resume.
         config.session_storage = Arc::new(NoServerSessionStorage {});
         config.ticketer = aws_lc_rs::Ticketer::new()?;
         config.ignore_client_order = !self.options.cipher_suites.is_empty();
@@ -266,6 +270,7 @@ fn java_name(suite: CipherSuite) -> String {
     format!("{suite:?}").replacen("TLS13_", "TLS_", 1)
 }
 
+/// The TLS versions in `ssl.enabled.protocols`. If that is empty, those up to `ssl.protocol`.
 fn protocol_versions(
     options: &TlsOptions,
 ) -> Result<Vec<&'static SupportedProtocolVersion>, TlsError> {
@@ -292,8 +297,9 @@ fn protocol_versions(
     }
 }
 
-/// The authorities of the system. The image has none, but public ones that verify only servers: they
-/// would let anyone in who has bought a certificate.
+/// The CA certificates to trust without a trust store: those of the system. The container image has
+/// none there, but bundles the public CAs at another path. These are not used where client
+/// certificates are checked, since they would admit anyone who has bought a certificate.
 fn default_authorities(client_auth: ClientAuth) -> Vec<CertificateDer<'static>> {
     let of_system = rustls_native_certs::load_native_certs().certs;
     if !of_system.is_empty() || client_auth != ClientAuth::None {

@@ -12,14 +12,16 @@ use barnabas_os::disk::{Disk, FileVersion};
 /// take less than 1 MiB.
 const STORE_MAX_BYTES: u64 = 16 << 20;
 
-/// The version of the file of a store. Text and a missing file have none.
+/// Identifies the current version of a store's file, so that a change can be detected. Returns
+/// `None` for a store given as text, or a missing file.
 pub(super) fn file_version(store: Option<&Store>) -> Option<FileVersion> {
     let files = pem_files(store?.source.path()?);
     Disk.file_version(Path::new(&files[0])).ok()
 }
 
-/// The file itself, or the certificate and the key in a mounted TLS Secret of Kubernetes. A new key
-/// always comes with a new certificate.
+/// The PEM files that `path` stands for: the file itself, or the certificate and the key if it is
+/// the directory of a mounted Kubernetes TLS Secret. The certificate comes first, and
+/// `file_version` watches only that one, since a new key always comes with a new certificate.
 fn pem_files(path: &str) -> Vec<String> {
     let of_secret = ["tls.crt", "tls.key"].map(|name| format!("{path}/{name}"));
     if Disk.exists(Path::new(&of_secret[0])) {
@@ -29,7 +31,7 @@ fn pem_files(path: &str) -> Vec<String> {
     }
 }
 
-/// Reads a store, which waits for the disk.
+/// Reads a store. Blocks on disk I/O.
 pub(super) fn read(store: &Store, role: StoreRole) -> Result<KeyStore, TlsError> {
     let password = store.password.as_ref().map(|password| password.reveal());
     let key_password = store

@@ -1,9 +1,9 @@
 //! Decides whether a trust store accepts the certificates of a peer, as Java does.
 //!
-//! webpki builds and checks the path, on certificates in the form of [`super::restate`]. It lets
-//! every trusted certificate sign others, and ignores the limits in [`usage`]. So it gets only the
-//! certificates that may sign that of the peer. Any other certificate in the trust store identifies
-//! its owner only.
+//! webpki builds and checks the path. It gets restated certificates, which are rewritten into a
+//! form that it accepts (see `restate`). webpki lets every trusted certificate sign others, and
+//! ignores the limits that `usage` checks. So it gets only the certificates that may sign. Any
+//! other certificate in the trust store is accepted only as the peer's own.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -45,7 +45,8 @@ pub(super) enum Purpose {
     Server { is_compared_with_host: bool },
 }
 
-/// The common name of a peer, where name constraints apply to it.
+/// The common name of a peer, for checks against name constraints. A field is `None` if the
+/// constraints of that kind of signer (intermediate or trusted) do not apply to it.
 #[derive(Clone, Copy)]
 struct ConstrainedName<'a> {
     by_intermediates: Option<&'a str>,
@@ -97,7 +98,7 @@ impl Trust {
         now: UnixTime,
     ) -> Result<Certificate<'a>, Distrust> {
         let peer = Certificate::parse(chain.peer).map_err(damaged)?;
-        // The name becomes the principal.
+        // The subject becomes the principal, so it must be possible to format it.
         format_name(peer.subject, ",").map_err(damaged)?;
         check_validity(&peer, now)?;
         usage::check_key(&peer)?;
@@ -150,7 +151,9 @@ impl Trust {
         let usage = Usage::of(purpose);
         match find_path(usage) {
             Ok(()) => Ok(()),
-            // webpki checks the usage first. It is only the cause if nothing else is wrong.
+            // `Usage::validate` reports a missing extended key usage with this error, and webpki
+            // checks that first. A second search without the usage reveals any other error, which
+            // takes precedence.
             Err(webpki::Error::EmptyEkuExtension) => match find_path(Usage::ANY) {
                 Ok(()) => Err(Distrust::LacksPurpose(usage.name)),
                 Err(error) => Err(Distrust::from(&error)),
@@ -159,13 +162,15 @@ impl Trust {
         }
     }
 
-    /// The trusted certificate whose owner has signed its name and key anew, as `keytool -selfcert`
-    /// does. The handshake proves that the peer has that key.
+    /// If `peer` is self-signed, returns the self-signed trusted certificate with the same name and
+    /// key. That accepts a renewal with `keytool -selfcert`. The handshake proves that the peer has
+    /// the key.
     fn renewed_by(&self, peer: &Certificate<'_>) -> Option<Certificate<'_>> {
         if peer.issuer != peer.subject {
             return None;
         }
-        // The dates of a certificate that another has issued are not its owner's to change.
+        // Only self-signed certificates qualify, because an owner must not extend a validity period
+        // that a CA has set.
         let mut self_signed = parsed(&self.certificates).filter(|it| it.issuer == it.subject);
         self_signed.find(|it| it.subject == peer.subject && it.public_key == peer.public_key)
     }
@@ -194,7 +199,7 @@ impl Trust {
 #[derive(Clone, Copy)]
 struct Usage {
     name: &'static str,
-    /// `None` if every usage will do.
+    /// The encoded object identifier of the usage; `None` accepts every usage.
     id: Option<&'static [u8]>,
 }
 
@@ -232,7 +237,8 @@ fn parsed<'a>(certificates: &'a [CertificateDer<'a>]) -> impl Iterator<Item = Ce
     all.filter_map(|it| Certificate::parse(it).ok())
 }
 
-/// The trusted certificates that may issue others, and one for the common name `host` if it is given.
+/// The trusted certificates that may issue others. If `host` is given, their name constraints must
+/// permit it as a common name.
 fn authorities(trusted: &[CertificateDer<'_>], host: Option<&str>) -> Vec<TrustAnchor<'static>> {
     let signers = trusted.iter().filter(|it| {
         Certificate::parse(it).is_ok_and(|signer| usage::check_signer(&signer, host).is_ok())

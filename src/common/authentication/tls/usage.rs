@@ -18,11 +18,13 @@ use super::certificate::Certificate;
 use super::distrust::Distrust;
 use super::host;
 
-/// The identifier 1.2.840.113549.1.1.1 of RSA keys, and the lengths of 2,048 to 8,192 bits.
+/// The object identifier of RSA keys, 1.2.840.113549.1.1.1.
 const RSA: &[u8] = &[0x2a, 0x86, 0x48, 0x86, 0xf7, 0x0d, 1, 1, 1];
+/// The supported lengths of RSA keys, 2,048 to 8,192 bits.
 const RSA_MODULUS_BYTES: RangeInclusive<usize> = 256..=1024;
 
-/// Checks the length of an RSA key. The signatures of other lengths would merely count as wrong.
+/// Checks the length of an RSA key. Without this check, an unsupported length would be reported as
+/// a wrong signature.
 pub(super) fn check_key(certificate: &Certificate<'_>) -> Result<(), Distrust> {
     match rsa_modulus_bytes(certificate) {
         Ok(Some(length)) if !RSA_MODULUS_BYTES.contains(&length) => Err(Distrust::Key),
@@ -49,9 +51,11 @@ pub(super) fn check_peer(peer: &Certificate<'_>) -> Result<(), Distrust> {
     }
 }
 
-/// Checks that the owner may issue certificates, and one for the common name `host` if it is given.
+/// Checks that `signer` may issue certificates. If `host` is given, its name constraints must
+/// permit that common name.
 pub(super) fn check_signer(signer: &Certificate<'_>, host: Option<&str>) -> Result<(), Distrust> {
-    // Earlier versions cannot say whether they are authorities, so Java lets trusted ones sign.
+    // Certificates before X.509 version 3 have no extensions that could mark a CA, so Java lets
+    // trusted ones sign.
     if signer.version >= 3 && !is_authority(signer).unwrap_or(false) {
         return Err(Distrust::SignerIsNoAuthority);
     }
@@ -83,7 +87,8 @@ fn is_authority(certificate: &Certificate<'_>) -> der::Result<bool> {
     let Some(value) = extension::<BasicConstraints>(certificate)? else {
         return Ok(false);
     };
-    // The crate's type limits the path length to 255, and Java programs write 2147483647.
+    // This is decoded manually, because `x509-cert` limits the path length to 255 and Java programs
+    // write 2147483647.
     let fields = Vec::<AnyRef<'_>>::from_der(value)?;
     fields.first().map_or(Ok(false), |flag| flag.decode_as())
 }
@@ -118,7 +123,7 @@ fn domains(subtrees: Option<GeneralSubtrees>) -> Vec<String> {
     domains.collect()
 }
 
-/// Whether all hosts that a name stands for are permitted. Its first label can have stars.
+/// Whether all hosts that a name stands for are permitted. Its first label can have wildcards.
 fn is_within_constraints(name: &str, permitted: &[String], excluded: &[String]) -> bool {
     let name = name.to_ascii_lowercase();
     let is_in = |domain: &String| match name.strip_suffix(domain) {

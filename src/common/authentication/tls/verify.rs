@@ -69,6 +69,7 @@ impl ClientVerifier {
         // Java clients offer a self-signed certificate only if its name is in the request. Without
         // any names they offer every certificate, so the request has all names or none.
         let mut names = trust.subjects();
+        // Each name is preceded by a length of two bytes.
         if names.iter().map(|name| 2 + name.len()).sum::<usize>() > REQUESTED_NAMES_MAX_BYTES {
             names.clear();
         }

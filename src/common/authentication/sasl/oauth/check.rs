@@ -1,4 +1,5 @@
-//! The server's step of OAUTHBEARER. A listener takes either signed or unsecured tokens.
+//! The server's side of OAUTHBEARER. A listener accepts either signed tokens, or unsecured ones,
+//! which have no signature and are meant for tests.
 
 use std::sync::Arc;
 
@@ -29,6 +30,7 @@ enum Rules {
     Signed(SignedTokens),
     Unsecured {
         rules: UnsecuredTokens,
+        /// Whether the options name the unsecured handler explicitly.
         is_named: bool,
     },
 }
@@ -69,7 +71,9 @@ impl TokenCheck {
         }))
     }
 
-    /// Refuses options that ask for a check of tokens which the listener would not make.
+    /// Refuses options that were apparently meant to restrict tokens but have no effect: a
+    /// misspelled or misplaced option for the keys, the issuer or the audience, or an issuer or
+    /// audience without keys.
     pub(crate) fn refuse_lost_protection(
         &self,
         config: &BrokerConfig,
@@ -114,6 +118,7 @@ impl TokenCheck {
         }
     }
 
+    /// Whether unsigned tokens are accepted only because the options name no keys.
     pub(crate) fn is_unsecured_by_default(&self) -> bool {
         matches!(
             self.0,
@@ -137,6 +142,8 @@ impl TokenCheck {
         }
     }
 
+    /// Checks the one message of a client. An invalid token is returned as `Ok`, because its
+    /// rejection needs another round trip.
     pub(crate) async fn step(&self, message: &[u8]) -> Result<Step, Rejection> {
         let malformed =
             || Rejection::because("the message does not have the format of OAUTHBEARER");
@@ -212,8 +219,9 @@ fn resembles_option(name: &str, value: &str, option: &str) -> bool {
     !value.trim().is_empty() && endings.iter().any(|it| name.ends_with(it))
 }
 
-/// Whether a listener has OAUTHBEARER here, or may have it on the brokers that share the file of
-/// this controller. That guess never excuses missing keys, without which anyone can log in.
+/// Whether another listener plausibly uses OAUTHBEARER, so that an option with its prefix is no
+/// mistake. On a pure controller, an unknown listener may belong to brokers that share the file.
+/// That guess is never made for the keys option, without which anyone can log in.
 fn may_take_tokens(config: &BrokerConfig, listener: &str, option: &str) -> bool {
     let endpoints = &config.endpoints;
     let own = endpoints.listeners.iter().map(|it| &it.listener);
@@ -237,6 +245,8 @@ fn may_take_tokens(config: &BrokerConfig, listener: &str, option: &str) -> bool 
             .is_some_and(SecurityProtocol::uses_sasl)
 }
 
+/// Rejects a token with the JSON error of RFC 7628. `claimed_name` is the unverified user in the
+/// token, for the log.
 fn reject_token(invalid: &InvalidToken, claimed_name: Option<&str>) -> Step {
     let description = if let InvalidToken::Scope(required) = invalid {
         format!(r#"{{"status":"insufficient_scope", "scope":"{required}"}}"#)

@@ -40,7 +40,8 @@ impl ClientCredentials {
     }
 }
 
-/// An option takes precedence over the option of the JAAS entry that it has replaced (KIP-1139).
+/// Builds the request for a token. An option takes precedence over the option of the JAAS entry
+/// that it has replaced (KIP-1139).
 fn request_form(options: &SaslOptions<'_>) -> Result<Request, ConfigError> {
     let value = |option: &str, in_jaas: &str| {
         let found = options.text(&format!("sasl.oauthbearer.{option}"));

@@ -21,8 +21,9 @@ impl Endpoint {
         let Some(url) = options.text(name) else {
             return Ok(None);
         };
-        // Kafka allows no URL without this property, since requests can set the options of its
-        // clients. Here that holds only for the URLs that requests have set (`check_key_source`).
+        // Kafka allows no URL without this system property, since requests can set the options of
+        // its clients. Here a missing property restricts only URLs that requests have set, which
+        // `check_key_source` checks.
         let allowed = options.java.system_properties.get(ALLOWED_URLS);
         if allowed.is_some_and(|list| list.split(',').all(|it| it.trim() != url)) {
             return Err(options.error(format_args!(

@@ -1,4 +1,4 @@
-//! Requests to an issuer, within limits of time and size.
+//! HTTP requests to the issuer of OAuth tokens, within limits of time and size.
 
 use std::error::Error;
 use std::sync::Arc;
@@ -130,7 +130,8 @@ impl HttpEndpoint {
         })
     }
 
-    /// The future is boxed, so that only this crate compiles the HTTP client.
+    /// Sends the request and reads its response. The future is boxed, so that only this crate
+    /// compiles the HTTP client.
     pub(super) fn call<'a>(
         &'a self,
         request: &'a Request,
@@ -172,8 +173,9 @@ impl fmt::Display for HttpEndpoint {
     }
 }
 
-/// The addresses of a host share the time for connecting, so that a silent one leaves time for the
-/// next. Variables such as `https_proxy` are ignored, as in Java.
+/// The common settings of both HTTP clients. The connect timeout is divided among the addresses of
+/// a host, so that one that does not respond leaves time for the next. Environment variables such
+/// as `https_proxy` are ignored, as in Java.
 fn client_builder(
     options: &SaslOptions<'_>,
     tls: &rustls::ClientConfig,
@@ -194,7 +196,8 @@ fn client_builder(
         .timeout(connect_timeout + timeout("sasl.login.read.timeout.ms")?))
 }
 
-/// As in Java, a redirect never changes between HTTP and HTTPS.
+/// Decides whether to follow a redirect. As in Java, it must not change between HTTP and HTTPS.
+/// Credentials never go to another origin.
 fn redirect(attempt: Attempt<'_>, has_credentials: bool) -> Action {
     let previous = attempt.previous();
     let next = attempt.url();
@@ -226,7 +229,8 @@ async fn read_response(mut response: Response) -> Result<Document, HttpError> {
     })
 }
 
-/// Directives ignore case, and their values may have quotes (RFC 9111, section 5.2).
+/// Parses `max-age` in a `Cache-Control` header. Directives ignore case, and their values may have
+/// quotes (RFC 9111, section 5.2).
 fn max_age(cache_control: &str) -> Option<Duration> {
     let mut directives = cache_control.split(',').filter_map(|it| it.split_once('='));
     let (_, value) = directives.find(|(name, _)| name.trim().eq_ignore_ascii_case("max-age"))?;
@@ -249,7 +253,8 @@ async fn read_body(response: &mut Response) -> Result<Bytes, HttpError> {
     Ok(body.into())
 }
 
-/// The fields of an error in the forms of RFC 6749 and of Okta. Other text could quote the request.
+/// Extracts the error fields of RFC 6749 and of Okta from a response. The rest of the body is left
+/// out, because it could quote the request with its credentials.
 fn explanation(body: &[u8]) -> String {
     let json: Value = serde_json::from_slice(body).unwrap_or_default();
     let fields = ["error", "error_description", "errorCode", "errorSummary"];
@@ -273,6 +278,7 @@ fn describe(error: &reqwest::Error) -> String {
     }
 }
 
+/// An error and all its causes, the outermost first.
 fn causes<'a>(error: &'a (dyn Error + 'static)) -> impl Iterator<Item = &'a (dyn Error + 'static)> {
     // The source of an `io::Error` skips the error that it wraps.
     std::iter::successors(Some(error), |&it| match it.downcast_ref::<io::Error>() {
@@ -281,8 +287,8 @@ fn causes<'a>(error: &'a (dyn Error + 'static)) -> impl Iterator<Item = &'a (dyn
     })
 }
 
-/// As in Kafka, HTTPS has the options `ssl.*` of the JAAS entry, and otherwise the trust store of
-/// the system properties or of the system.
+/// The TLS settings for HTTPS. As in Kafka, they come from the `ssl.*` options of the JAAS entry.
+/// If that has no trust store, the one in the system properties is used, or else the system's.
 fn tls_config(options: &SaslOptions<'_>) -> Result<Arc<rustls::ClientConfig>, ConfigError> {
     let mut given = options.jaas_with_prefix("");
     if !given.keys().any(|name| name.starts_with("ssl.truststore.")) {

@@ -49,8 +49,8 @@ pub(super) enum InvalidToken {
     Scope(String),
 }
 
-/// A token whose claims are not parsed yet. Their tree takes many times the memory of their text, so
-/// it must not exist while a login waits for keys.
+/// A token whose claims are not parsed yet. Parsed claims take many times the memory of their text,
+/// so they must not be held while a login waits for keys.
 pub(super) struct Jwt<'a> {
     pub(super) header: Header,
     /// The text that the signature covers.
@@ -124,8 +124,9 @@ impl Claims {
             .ok_or_else(|| InvalidToken::Claim(claim.to_owned()))
     }
 
-    /// When a session with this token ends. A token that is valid only by the allowed clock skew
-    /// lasts until the end of that; Kafka accepts it and closes the connection at the next request.
+    /// The time at which a session with this token ends, normally its expiry. If the token has
+    /// expired but is within the allowed clock skew, the session lasts until the skew is used up.
+    /// Kafka accepts such a token and closes the connection at the next request.
     pub(super) fn valid_until_ms(&self, now_ms: i64, skew_ms: i64) -> Result<i64, InvalidToken> {
         let expiry = self.required_time_ms("exp")?;
         let mut ends = [expiry, expiry.saturating_add(skew_ms)].into_iter();

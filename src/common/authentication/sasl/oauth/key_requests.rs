@@ -1,12 +1,13 @@
-//! Limits the requests for keys that logins cause. Anyone can send a token with an unknown key, and
-//! issuers block clients that ask too often.
+//! Limits how often logins make this node fetch the signing keys from the issuer. Anyone can send a
+//! token with an unknown key id, and issuers block clients that ask too often.
 
 use std::time::{Duration, Instant};
 
 /// An unknown key id causes at most one request to the issuer in this time, as in Kafka.
 pub(super) const PERIOD: Duration = Duration::from_secs(60);
 
-/// The most requests in a period. Several leave room for a rotation beside clients with old tokens.
+/// The most requests in a period. With more than one, clients with old tokens are less likely to
+/// delay the discovery of a rotated key.
 const REQUESTS_MAX: usize = 5;
 
 /// The requests to the issuer that logins have caused within the last [`PERIOD`].
@@ -28,6 +29,7 @@ pub(super) enum Admission {
 }
 
 impl KeyRequests {
+    /// Decides whether an unknown key id may cause a request now, and records the request if so.
     pub(super) fn admit(&mut self, key_id: &str, now: Instant) -> Admission {
         self.0.retain(|it| now < it.started + PERIOD);
         if let Some(earlier) = self.0.iter().find(|it| it.key_id == key_id) {

@@ -1,5 +1,6 @@
-//! Keeps the keys of an issuer current. One task reads them: at the start, at an interval, and when
-//! a token fits none. While the issuer is unreachable, the last keys stay in use.
+//! Keeps the keys current with which an issuer's OAuth tokens are verified. One task reads them: at
+//! the start, at an interval, and when a token matches none. While the issuer is unreachable, the
+//! last keys stay in use.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -39,6 +40,7 @@ pub(super) struct KeySource {
     backoff_max: Duration,
     state: watch::Sender<State>,
     pub(super) status: Arc<Mutex<KeyStatus>>,
+    /// Notified by a login that wants the keys to be read again.
     wanted: Notify,
     requests: Mutex<KeyRequests>,
 }
@@ -61,7 +63,8 @@ struct State {
 }
 
 impl KeySource {
-    /// Fails if a file cannot be used. A server may be down for now, so it is not asked yet.
+    /// Creates the source. A key file is read at once, and an unusable one is an error. A server is
+    /// not contacted yet, since it may be down temporarily.
     pub(super) fn new(endpoint: Endpoint, options: &SaslOptions<'_>) -> Result<Self, ConfigError> {
         let time = |name: &str| {
             let millis: i64 = options.get(&format!("sasl.oauthbearer.jwks.endpoint.{name}"))?;
@@ -92,7 +95,8 @@ impl KeySource {
         Ok(source)
     }
 
-    /// The keys for a login. A file is read again, so that a removed key is void at once.
+    /// The keys for a login. A key file is read again for each login, so that a removed key stops
+    /// working at once.
     pub(super) async fn current(&self) -> Option<Arc<KeySet>> {
         if !self.endpoint.is_file() {
             return self.keys_when(|it| it.keys.is_some()).await;
@@ -108,7 +112,8 @@ impl KeySource {
         attempted.is_some_and(|it| clock::now() < it + key_requests::PERIOD)
     }
 
-    /// The keys after a request for the one with this id; `None` if no request is allowed.
+    /// Has the keys read again because of a token with this key id, and returns them. Returns
+    /// `None` for a file, or if the limit of requests is reached.
     pub(super) async fn refreshed_for(&self, key_id: &str) -> Option<Arc<KeySet>> {
         if self.endpoint.is_file() {
             return None;
@@ -132,6 +137,8 @@ impl KeySource {
         self.state.borrow().keys.clone()
     }
 
+    /// The task that reads the keys: periodically, on the request of a login, and with a backoff
+    /// after failures.
     pub(super) async fn keep_current(self: Arc<Self>) {
         let mut backoff = Backoff::doubling(self.backoff_min);
         let mut known = None::<Bytes>;
@@ -164,6 +171,7 @@ impl KeySource {
                         .max(error.requested_pause())
                 }
             };
+            // While a server fails, logins must not cut the backoff short.
             let follows_logins = backoff.failures() == 0 || self.endpoint.is_file();
             tokio::select! {
                 biased;
@@ -194,6 +202,8 @@ impl KeySource {
         self.state.send_modify(|it| it.attempted = Some(began));
     }
 
+    /// Waits until a login asks for new keys. For a server, it also waits out
+    /// `REQUEST_INTERVAL_MIN`.
     async fn requested(&self, last_attempt: Instant) {
         if !self.endpoint.is_file() {
             clock::sleep_until(last_attempt + REQUEST_INTERVAL_MIN).await;
@@ -201,7 +211,7 @@ impl KeySource {
         self.wanted.notified().await;
     }
 
-    /// Returns the number of usable keys.
+    /// Parses a key set and puts it into use. Returns the number of usable keys.
     fn replace_keys(&self, document: &[u8]) -> Result<usize, HttpError> {
         let keys = KeySet::parse(document, self.endpoint.is_file());
         let keys = keys.ok_or(HttpError::Content(
@@ -214,6 +224,8 @@ impl KeySource {
     }
 }
 
+/// The time until the next periodic read. The issuer's `max-age` can shorten the configured
+/// interval, but not below `MAX_AGE_MIN`.
 fn refresh_delay(interval: Duration, max_age: Option<Duration>) -> Duration {
     max_age.map_or(interval, |it| it.max(MAX_AGE_MIN).min(interval))
 }

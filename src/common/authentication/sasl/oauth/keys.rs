@@ -26,7 +26,8 @@ enum Material {
     Other(DecodingKey),
 }
 
-/// The algorithm of a signature. `jsonwebtoken` lacks ES512, so it gets none of ECDSA.
+/// The algorithm of a signature. `jsonwebtoken` lacks ES512, so all ECDSA signatures are verified
+/// without that crate.
 #[derive(Clone, Copy)]
 pub(super) enum Algorithm {
     Ecdsa(&'static Curve),
@@ -76,8 +77,9 @@ impl FromStr for Algorithm {
 }
 
 impl KeySet {
-    /// Skips keys for encryption and of unknown types. Symmetric keys count only if the set is
-    /// private: everyone who can read one can sign with it.
+    /// Parses a key set, and skips keys for encryption and of unknown types. Symmetric keys are
+    /// accepted only if the set `is_private`, as a local file is: everyone who can read one can
+    /// sign with it.
     pub(super) fn parse(document: &[u8], is_private: bool) -> Option<Self> {
         #[derive(Deserialize)]
         struct Document {
@@ -94,7 +96,8 @@ impl KeySet {
         self.0.len()
     }
 
-    /// Only keys of this set count: those that the header of a token names or contains do not.
+    /// Verifies the signature with the keys that match the token's key id and algorithm. Keys that
+    /// the header of the token contains or links to are never used.
     pub(super) fn verify(&self, jwt: &Jwt<'_>, algorithm: Algorithm) -> Result<(), InvalidToken> {
         let id = jwt.header.kid.as_deref();
         let name = jwt.header.alg.as_deref();
@@ -130,7 +133,8 @@ impl Key {
     }
 }
 
-/// Some issuers name the algorithm of a key as Java does, or only its family.
+/// Converts the `alg` of a key to its JWT name. Some issuers use Java's name, or only the family
+/// `RSA`, which restricts nothing.
 fn standard_name(algorithm: String) -> Option<String> {
     let bits = algorithm.strip_prefix("SHA");
     match bits.and_then(|it| it.strip_suffix("withRSA")) {
@@ -139,8 +143,8 @@ fn standard_name(algorithm: String) -> Option<String> {
     }
 }
 
-/// A number without leading zeros. Some issuers add one for the sign, drop those of a coordinate, or
-/// use the standard alphabet of Base64.
+/// Decodes a big-endian number of a key, without leading zeros. Some issuers add a zero for the
+/// sign, drop the zeros of a coordinate, or use the standard alphabet of Base64.
 fn parse_number(json: &Value) -> Option<Vec<u8>> {
     let text = json.as_str()?.replace('+', "-").replace('/', "_");
     let bytes = BASE64.decode(text).ok()?;
@@ -167,6 +171,8 @@ impl Material {
 
     fn parse_point(json: &Value) -> Option<Self> {
         let curve = CURVES.iter().find(|it| json["crv"] == it.name)?;
+        // The first byte 4 marks an uncompressed point. Each coordinate is padded to its full
+        // length.
         let mut point = vec![4];
         for name in ["x", "y"] {
             let digits = parse_number(&json[name])?;

@@ -14,7 +14,8 @@ const LOCAL_HOSTS: &str = "localhost|127.*|[::1]|0.0.0.0|[::]";
 #[derive(Clone)]
 pub(super) struct Proxies {
     proxy: Option<Url>,
-    /// Patterns between bars, each of which may begin or end with a star.
+    /// The hosts that need no proxy: patterns separated by `|`, each of which may begin or end with
+    /// `*`.
     direct_hosts: String,
 }
 

@@ -18,10 +18,11 @@ use barnabas_os::tasks::Tasks;
 
 const LOGGER: &str = "barnabas::security::sasl::oauth::token_source";
 
-/// The least time from a token or a refusal to the next request.
+/// The least time between getting a token or a final error and the next request.
 const REQUEST_INTERVAL_MIN_MS: u32 = 1000;
 
-/// The renewals begin with the first login, and end when this is dropped.
+/// A token from an issuer that is renewed in the background. Renewals begin with the first login,
+/// and end when this is dropped.
 pub(super) struct RenewedToken {
     renewer: Arc<Renewer>,
     start: Once,
@@ -36,7 +37,8 @@ struct Renewer {
     /// As in Kafka, this is also the time for which a login waits for further attempts.
     backoff_max: Duration,
     state: watch::Sender<State>,
-    /// Notified by each login, since a sleep does not follow jumps of the wall clock.
+    /// Notified by each login, so that the task compares the renewal time with the wall clock
+    /// again. A sleep does not follow jumps of that clock.
     used: Notify,
 }
 
@@ -70,6 +72,8 @@ impl RenewedToken {
         })
     }
 
+    /// Returns a valid token. If there is none, it waits until one is issued or the attempts have
+    /// failed.
     pub(super) async fn current(&self) -> Result<String, Arc<HttpError>> {
         self.start.call_once(|| self.start_renewals());
         self.renewer.used.notify_one();
@@ -82,7 +86,8 @@ impl RenewedToken {
         }
     }
 
-    /// The thread of the first login may end, or wait for a disk, so the task gets its own.
+    /// Starts the renewal task on a thread of its own, because the thread of the first login may
+    /// end or block on a disk.
     fn start_renewals(&self) {
         let renewer = self.renewer.clone();
         let tasks = self.tasks.clone();
@@ -101,6 +106,7 @@ impl Drop for RenewedToken {
 }
 
 impl State {
+    /// The token or the error for a login; `None` while the login should wait.
     fn outcome(&self) -> Option<Result<String, Arc<HttpError>>> {
         if clock::wall_ms() < self.usable_until_ms {
             Some(Ok(self.token.clone()))
@@ -120,7 +126,8 @@ impl Renewer {
             let renewal_ms = now_ms.saturating_add(fresh_ms.max(REQUEST_INTERVAL_MIN_MS.into()));
             self.state.send_replace(State {
                 token,
-                // The server decides about a token that is already expired by this clock.
+                // A token that has already expired by this clock is still used until its renewal,
+                // and the server decides whether it is valid.
                 usable_until_ms: expiry_ms.max(renewal_ms),
                 failure: None,
             });
@@ -131,6 +138,8 @@ impl Renewer {
         }
     }
 
+    /// Requests a token until one is issued, and returns it with its expiry. Waiting logins get the
+    /// error once it is permanent or the attempts have taken `backoff_max`.
     async fn request_until_issued(&self) -> (String, i64) {
         let began = clock::now();
         let mut backoff = Backoff::doubling(self.backoff_min);

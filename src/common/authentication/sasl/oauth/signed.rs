@@ -43,6 +43,7 @@ impl SignedTokens {
         })
     }
 
+    /// Verifies the signature of a token. If no key fits, it may fetch the issuer's keys again.
     pub(super) async fn verify(&self, jwt: &Jwt<'_>) -> Result<(), InvalidToken> {
         let algorithm = jwt.header.alg.as_ref().and_then(|name| name.parse().ok());
         let algorithm: Algorithm = algorithm.ok_or(InvalidToken::Algorithm)?;
@@ -53,7 +54,9 @@ impl SignedTokens {
         let Err(invalid) = keys.verify(jwt, algorithm) else {
             return Ok(());
         };
-        // The issuer may have begun to sign with a new key. Few give it the id of the old one.
+        // The issuer may have begun to sign with a new key, so the keys are fetched again. A new
+        // key rarely has the id of an old one, so a wrong signature under a known id causes that
+        // only if the last fetch is not recent.
         let id = jwt.header.kid.as_deref();
         if invalid == InvalidToken::Signature && id.is_some() && self.keys.is_recent() {
             return Err(invalid);
@@ -89,8 +92,9 @@ impl SignedTokens {
     }
 }
 
-/// Whether the operator allows any value of a claim for which none is expected. Kafka 4.4 does not
-/// start otherwise. Here only an explicit `false` has that effect, so that files of 4.1 stay valid.
+/// Whether the operator has allowed any value for a claim that has no expected one. Kafka 4.4
+/// refuses to start without either setting. Here only an explicit `false` is an error, so that
+/// configuration files of Kafka 4.1 stay valid.
 fn allows_unverified(options: &SaslOptions<'_>, claim: &str) -> Result<bool, ConfigError> {
     let option = format!("sasl.oauthbearer.allow.unverified.{claim}");
     let is_allowed: bool = options.get(&option)?;

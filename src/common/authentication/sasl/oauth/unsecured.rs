@@ -36,6 +36,7 @@ impl UnsecuredTokens {
         })
     }
 
+    /// Checks that the token is an unsecured one: it has the algorithm `none` and no signature.
     pub(super) fn verify(jwt: &Jwt<'_>) -> Result<(), InvalidToken> {
         if jwt.header.alg.as_deref() == Some("none") && jwt.signature.is_empty() {
             Ok(())
