@@ -23,6 +23,7 @@ use barnabas_os::clock;
 use barnabas_protocol::error::ErrorCode;
 use barnabas_replica::manager::ReplicaManager;
 
+/// How long a lookup waits for leaders, including its retries.
 const TIMEOUT: Duration = Duration::from_secs(1);
 const RETRY_DELAY: Duration = Duration::from_millis(20);
 
@@ -51,6 +52,7 @@ struct CachedEnd {
 
 #[derive(Clone, Copy)]
 enum Reply {
+    /// The end offset of the epoch; negative if the leader cannot determine it.
     End(i64),
     /// The leader and this broker disagree on the leadership, because one of them has not applied
     /// the last election yet. A retry will help soon.
@@ -155,6 +157,8 @@ impl EpochEnds {
         Some(Reply::End(end.end_offset))
     }
 
+    /// Sends one OffsetForLeaderEpoch request to another broker. Epochs for which it returns
+    /// neither an end offset nor a retriable error are missing from the result.
     async fn ask(
         &self,
         image: &MetadataImage,

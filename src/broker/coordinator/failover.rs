@@ -19,11 +19,14 @@ const STEP_BYTES: usize = 16 << 10;
 /// The share of one state machine in the reserve. Dropping it releases that share.
 #[derive(Default)]
 pub(super) struct FailoverRoom {
+    /// The size of the state at the last update of the reserve.
     state_bytes: usize,
+    /// The bytes that this state machine adds to the reserve; negative if it uses the reserve up.
     kept: isize,
 }
 
 impl FailoverRoom {
+    /// Adjusts the reserve to the current size of the state machine of `partition`.
     #[inline]
     pub(super) fn update(&mut self, partition: &Partition, state_bytes: usize) {
         if state_bytes.abs_diff(self.state_bytes) < STEP_BYTES {
@@ -42,6 +45,7 @@ impl FailoverRoom {
         self.set(state_bytes, halves * (state_bytes / 2).cast_signed());
     }
 
+    /// Stores the new values, and reports the differences to the node's memory accounting.
     fn set(&mut self, state_bytes: usize, kept: isize) {
         memory::keep_for_failover(kept - self.kept);
         match state_bytes.checked_sub(self.state_bytes) {

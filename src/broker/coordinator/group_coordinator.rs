@@ -50,6 +50,7 @@ const LOGGER: &str = "barnabas::coordinator::group_coordinator";
 /// Sends requests to the groups whose partitions this node leads.
 pub struct GroupCoordinator {
     shards: Shards<GroupMachine>,
+    /// Whether the state machines keep their latest rebalances for the console.
     keeps_history: Arc<AtomicBool>,
 }
 
@@ -149,6 +150,8 @@ impl GroupCoordinator {
         let deadline = clock::now() + HEARTBEAT_WAIT_MAX;
         while request.may_wait {
             let left = deadline.saturating_duration_since(clock::now());
+            // The result `None` means that the heartbeat has waited for an initialization, and must
+            // be sent again. The last attempt, below the loop, may not wait.
             if let Ok(answer) = clock::timeout(left, self.send(&group, request.clone())).await
                 && let Some(result) = answer??
             {
@@ -238,6 +241,7 @@ fn shard_options(config: &BrokerConfig) -> ShardOptions {
     }
 }
 
+/// The settings of the state machine of one partition of `__consumer_offsets`.
 fn group_settings(
     options: Arc<Options>,
     view: Arc<dyn Fn() -> MetadataView + Send + Sync>,
@@ -266,6 +270,8 @@ fn has_memory_for(records: &[GroupRecord], node_bytes: usize) -> bool {
     /// The records may use only this fraction of the available memory. In memory they take several
     /// times their encoded size, and smaller changes must still fit afterwards.
     const FACTOR: usize = 64;
+    // Counts a fixed amount for each change, so that the node measures its memory again after a
+    // number of them.
     memory::expect_growth(512 << 10);
     if !memory::is_scarce(memory::used(), node_bytes) {
         return true;
@@ -305,7 +311,10 @@ fn record_fits(partition: &Partition, record: &GroupRecord, compression: Compres
 #[derive(Clone)]
 pub struct EffectContext {
     tasks: Tasks,
+    /// The client of the share coordinators, for the changes of share groups.
     persister: Arc<Persister>,
+    /// Runs the resolutions of regular expressions: first with a short time limit, and those that
+    /// exceed it again with a long one.
     resolutions: TwoQueues,
 }
 

@@ -16,6 +16,7 @@ pub trait Hosted:
         Effect: Send,
     > + Send
 {
+    /// The type of the records in the internal topic.
     type Stored: StoredRecord + Send + Sync + 'static;
 
     /// What effects need in order to run.

@@ -38,6 +38,7 @@ pub(super) struct PartitionJournal<R> {
     pub(super) partition: Arc<Partition>,
     epoch: LeaderEpoch,
     compression: Compression,
+    /// The memory that this state machine reserves for the failure of another broker.
     room: FailoverRoom,
     records: PhantomData<fn(R)>,
 }
@@ -119,7 +120,8 @@ impl<R: StoredRecord> PartitionJournal<R> {
         }
     }
 
-    /// Builds a batch and returns it with the number of its records.
+    /// Builds a batch and returns it with the number of its records. If `is_divisible` is set, the
+    /// records may be spread over several batches, and this one may have only the first ones.
     fn build_batch(
         &self,
         records: &[JournalEntry<R>],
@@ -143,6 +145,8 @@ impl<R: StoredRecord> PartitionJournal<R> {
         Ok((batch, count))
     }
 
+    /// Converts the error of an append to what the state machine must do: refuse the request, or
+    /// stop because its leader epoch has ended.
     fn not_appended(&self, why: &LeaderAppendError) -> NotAppended {
         if let Some(code) = producer_error(why) {
             return NotAppended::Refused(code);
@@ -319,6 +323,7 @@ pub fn marker_batch(
     finish(batch)
 }
 
+/// What the log must check before it appends a batch that begins with the first of `entries`.
 fn verification_of<R>(entries: &[JournalEntry<R>]) -> TransactionVerification {
     match entries.first() {
         Some(

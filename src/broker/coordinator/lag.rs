@@ -85,6 +85,9 @@ impl LagLookup {
             .map_or(0, |it| it.partitions.len())
     }
 
+    /// Looks up one offset of each partition at its leader. Other brokers get `timestamp` (`LATEST`
+    /// or `EARLIEST`) in a ListOffsets request, and `local_offset` reads the same offset from a
+    /// partition that this broker leads.
     async fn offsets(
         &self,
         partitions: Vec<TopicPartition>,
@@ -227,6 +230,7 @@ fn list_offsets_request(questions: &Questions, timestamp: i64) -> ListOffsetsReq
             .with_partition_index(name.partition)
             .with_timestamp(timestamp);
         if !offsets.is_empty() {
+            // This tagged field asks a Barnabas leader for the timestamps at these offsets.
             let field = tags::encode_i64s(offsets.iter().copied());
             partition = partition.with_unknown_tagged_field(RECORD_TIMESTAMPS, field);
         }

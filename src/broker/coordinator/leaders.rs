@@ -36,9 +36,11 @@ const RECONNECT_AFTER_REFUSALS: Duration = Duration::from_secs(1);
 pub struct LeaderConnections {
     pub(super) pool: ConnectionPool,
     pub(super) image: ImageSource,
+    /// How long a request waits for its response.
     pub(super) timeout: Duration,
     /// When each broker first responded, on its present connections, that it is not the leader.
     first_refusals: Mutex<BTreeMap<NodeId, Instant>>,
+    /// Logs, at a limited rate, that another broker does not authorize the requests of this node.
     pub(super) denial: NodeDenialLog,
 }
 

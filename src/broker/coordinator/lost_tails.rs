@@ -33,12 +33,14 @@ const LOGGER: &str = "barnabas::coordinator::lost_tails";
 pub struct LostTails {
     image: ImageSource,
     ends: EpochEnds,
+    /// Limits the rate of the warnings about lowered offsets.
     log_limit: LogLimit,
 }
 
 /// A fetched offset that was stored before an unclean election.
 struct DoubtfulOffset<'a> {
     topic: &'a str,
+    /// The leader epoch before the election. Its end offset is the end of the surviving records.
     before_election: LogEpoch,
     fetched: &'a mut FetchedOffset,
 }
@@ -46,6 +48,7 @@ struct DoubtfulOffset<'a> {
 /// A commit that may be a position from before an unclean election.
 struct DoubtfulCommit<'a> {
     election: UncleanElection,
+    /// The leader epoch before the election. Its end offset is the end of the surviving records.
     before_election: LogEpoch,
     commit: &'a mut CommittedPartition,
 }
@@ -72,6 +75,8 @@ impl LostTails {
         }
     }
 
+    /// Lowers each offset that was stored before an unclean election, if it lies beyond the
+    /// surviving records.
     async fn lower_doubtful(&self, group: &str, topics: &mut [FetchedTopic]) {
         let image = (self.image)();
         let mut doubtful = Vec::new();

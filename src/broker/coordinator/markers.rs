@@ -118,6 +118,8 @@ impl MarkerWriter {
         remaining
     }
 
+    /// Makes one attempt to write a marker to partitions that have the same leader, and returns
+    /// those that still need it.
     async fn write_at(
         &self,
         leader: NodeId,
@@ -188,6 +190,8 @@ impl MarkerWriter {
         Ok(())
     }
 
+    /// Appends a marker and waits until it is committed, without the preparations of `write`.
+    /// `verification` is the condition that the log checks as it appends.
     pub(super) async fn append(
         &self,
         partition: &Arc<Partition>,
@@ -257,6 +261,8 @@ fn is_final(result: Result<(), ErrorCode>) -> bool {
     matches!(result, Ok(()) | Err(ErrorCode::InvalidProducerEpoch))
 }
 
+/// The WriteTxnMarkers error code for a fault of the partition. The coordinator retries after each
+/// of these codes.
 pub(super) fn retriable_error(fault: PartitionFault) -> ErrorCode {
     match fault {
         PartitionFault::NotEnoughReplicas => ErrorCode::NotEnoughReplicas,

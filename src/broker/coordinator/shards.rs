@@ -64,12 +64,14 @@ pub struct Shards<M: Hosted> {
     pub new_machine: NewMachine<M>,
     pub tasks: Tasks,
     pub effect_context: M::EffectContext,
+    /// The shards by the id of the internal topic and the partition index.
     pub shards: Mutex<BTreeMap<(TopicId, i32), Shard<M>>>,
 }
 
 /// A partition with its running or loading state machine.
 pub struct Shard<M: Hosted> {
     pub(super) partition: Arc<Partition>,
+    /// The leader epoch in which the state machine was loaded.
     pub(super) epoch: LeaderEpoch,
     pub(super) machine: watch::Receiver<ShardState<M>>,
     pub(super) missed_changes: MissedChanges<M>,
@@ -105,6 +107,7 @@ impl<M: Hosted> Clone for Shard<M> {
 }
 
 impl<M: Hosted> Shard<M> {
+    /// Whether this shard will never accept a request again, and must be replaced by a new one.
     fn must_restart(&self) -> bool {
         match &*self.machine.borrow() {
             // A closed channel means that the loader task ended without a result.
@@ -152,6 +155,7 @@ impl<M: Hosted> Shard<M> {
         }
     }
 
+    /// Returns the handle of the state machine. Waits up to `LOAD_WAIT_MAX` while it is loading.
     async fn loaded(&mut self) -> Result<Handle<M>, ErrorCode> {
         let is_loaded = |machine: &ShardState<M>| !matches!(machine, ShardState::Loading);
         let had_to_wait = !is_loaded(&self.machine.borrow());
@@ -301,6 +305,7 @@ impl<M: Hosted> Shards<M> {
         (responses, missing)
     }
 
+    /// Whether a partition has a shard, or needs one because this node leads it and it has records.
     fn is_in_use(&self, topic: TopicId, index: i32) -> bool {
         if self.shards.lock().contains_key(&(topic, index)) {
             return true;
@@ -320,6 +325,8 @@ impl<M: Hosted> Shards<M> {
         }
     }
 
+    /// Applies a change to the state machine of one partition, or leaves it to the next one if none
+    /// is running.
     async fn change_shard(&self, of: (TopicId, i32), change: &M::Event) {
         loop {
             // The map stays locked while the change is deferred, so the shard cannot be replaced in
@@ -494,7 +501,8 @@ fn has_records(partition: &Partition) -> bool {
     offsets.log_end_offset > offsets.log_start_offset
 }
 
-/// Publishes a loaded state machine after it applied the changes that arrived meanwhile.
+/// Publishes a loaded state machine after it applied the changes that arrived meanwhile. `patience`
+/// limits the wait for each of these changes.
 async fn publish<M: Hosted>(
     handle: Handle<M>,
     missed: &MissedChanges<M>,
@@ -526,6 +534,8 @@ async fn publish<M: Hosted>(
     }
 }
 
+/// Replays a partition into `machine` on the blocking pool, reading at most `bytes` at a time. Logs
+/// a failure and returns `None` for it.
 async fn load_machine<M: Hosted>(
     mut machine: M,
     partition: Arc<Partition>,
@@ -557,6 +567,7 @@ async fn load_machine<M: Hosted>(
     }
 }
 
+/// Starts the timers of a loaded state machine, and spawns the task that runs it.
 fn start_machine<M: Hosted>(
     tasks: &Tasks,
     mut machine: M,

@@ -19,6 +19,8 @@ const LOGGER: &str = "barnabas::coordinator::share_changes";
 /// The interval at which a waiting change checks whether its group has moved.
 const MOVE_CHECK_INTERVAL: Duration = Duration::from_millis(100);
 
+/// Executes a change at the share coordinators, and sends `FinishShareChange` with the failed
+/// partitions to the state machine of the group.
 pub(super) async fn send(
     group: Arc<str>,
     change: StateChange,
@@ -52,6 +54,7 @@ pub(super) async fn send(
     }
 }
 
+/// Returns a result for each share partition, in the order of `change.keys()`.
 async fn execute(change: StateChange, persister: &Arc<Persister>) -> Vec<Result<(), Refusal>> {
     match change {
         StateChange::Initialize(states) => persister.initialize(states).await,
@@ -74,6 +77,8 @@ async fn execute(change: StateChange, persister: &Arc<Persister>) -> Vec<Result<
     }
 }
 
+/// Initializes those of the states that their share coordinator no longer has. Returns a result for
+/// each key.
 async fn restore(keys: Vec<SharePartitionKey>, persister: &Persister) -> Vec<Result<(), Refusal>> {
     let summaries = persister.read_summary(keys.clone()).await;
     let mut results = Vec::new();

@@ -29,9 +29,11 @@ pub struct ShareSettings {
     pub(crate) heartbeat_interval: Duration,
     pub(crate) session_timeout: Duration,
     pub(crate) assignment_interval: Duration,
+    /// How long a member keeps the lock on the records that it has acquired.
     pub lock_duration: Duration,
     pub delivery_count_limit: i16,
     pub record_locks_max: i32,
+    /// Whether members may renew their locks with an acknowledgement of the type RENEW.
     pub allows_renewal: bool,
     pub is_read_committed: bool,
     pub offset_reset: OffsetReset,
@@ -62,6 +64,7 @@ impl ShareSettings {
         settings
     }
 
+    /// Combines the options that are set for the group itself (`own`) with those of the broker.
     fn from_options(own: &OptionValues, broker: &BrokerConfig) -> Self {
         let text = |name: &str| own.get(name).map(|text| text.trim());
         let value = |option: LimitedOption| option.value(own, broker);
@@ -103,6 +106,7 @@ impl OffsetReset {
 /// Refuses a long group id for many partitions. The id is part of the key of every partition's
 /// state, so one request could otherwise store thousands of copies of it.
 pub fn check_id_length(id: &str, partitions: usize) -> Result<(), Refusal> {
+    /// An id up to this length is accepted with any number of partitions.
     const USUAL_ID_BYTES_MAX: usize = 255;
     /// The limit for all copies of a longer id together: one batch of the default size.
     const STORED_ID_BYTES_MAX: usize = 1 << 20;

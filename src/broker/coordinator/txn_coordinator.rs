@@ -46,6 +46,7 @@ const COMMIT_TIMEOUT: Duration = Duration::from_secs(5);
 /// that all transactions of its broker share.
 const WAITING_BROKER_REQUESTS_MAX: usize = ConnectionPool::CONNECTIONS_MAX / 2;
 
+/// How often `pause_commits` checks whether all commits have their markers.
 const MARKER_POLL_INTERVAL: Duration = Duration::from_millis(1);
 
 /// Sends requests to the transactional ids whose partitions this node leads.
@@ -54,8 +55,12 @@ pub struct TxnCoordinator {
     /// The connections for AddPartitionsToTxn. Markers use their own, because these requests may
     /// wait for markers, and could otherwise occupy all connections that the markers need.
     coordinators: LeaderConnections,
+    /// The delay before AddPartitionsToTxn is sent to another broker again after
+    /// CONCURRENT_TRANSACTIONS.
     retry_backoff: Duration,
+    /// How long an addition of partitions waits for the markers of the previous transaction.
     completion_wait: Duration,
+    /// Limits the requests of other brokers that wait for markers to `WAITING_BROKER_REQUESTS_MAX`.
     waiting_broker_requests: Semaphore,
     pub last_decisions: LastDecisions,
     pub(crate) partial_aborts: PartialAborts,
@@ -230,6 +235,9 @@ impl TxnCoordinator {
         self.add_partitions_or_wait(request, permit).await
     }
 
+    /// Adds or verifies partitions. If the previous transaction still lacks markers, this waits for
+    /// them and tries once more, provided that `permit_to_wait` returns a permit. The permit is
+    /// held during the wait.
     async fn add_partitions_or_wait<P>(
         &self,
         request: &AddPartitions,
@@ -273,6 +281,8 @@ impl TxnCoordinator {
         }
     }
 
+    /// Sends AddPartitionsToTxn to the coordinator on another broker, once. A partition that has no
+    /// result in the response gets NETWORK_EXCEPTION.
     async fn add_partitions_at(&self, leader: NodeId, request: &AddPartitions) -> Vec<ErrorCode> {
         let topics = by_topic(&request.partitions).map(|topic| {
             AddPartitionsToTxnTopic::default()

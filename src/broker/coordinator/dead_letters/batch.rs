@@ -152,6 +152,8 @@ type Content<'a> = [Option<&'a [u8]>; 2];
 
 // These methods return `None` once the batch is full or has all letters, so that `?` ends the work.
 impl<'a, I: Iterator<Item = (i64, &'a DeadRange)>> Builder<'a, I> {
+    /// Adds the letters for the offsets that `originals` cover. A letter gets no key and value if
+    /// the group wants none, or if its original is missing or corrupt.
     fn copy(&mut self, originals: Originals<'_>) -> Option<()> {
         let limit = originals.inflated_bytes_max;
         for batch in AnyBatches::new(originals.batches).map_while(Result::ok) {
@@ -194,6 +196,7 @@ impl<'a, I: Iterator<Item = (i64, &'a DeadRange)>> Builder<'a, I> {
         Some(())
     }
 
+    /// Adds the letters before a transaction marker, and passes over the marker's own offset.
     fn skip(&mut self, marker_offset: i64) -> Option<()> {
         self.add_bare_letters(marker_offset.saturating_sub(1))?;
         if self.offsets.next_if(|it| it.0 == marker_offset).is_some() {
@@ -202,6 +205,8 @@ impl<'a, I: Iterator<Item = (i64, &'a DeadRange)>> Builder<'a, I> {
         Some(())
     }
 
+    /// Adds the letters up to an original record. The record itself gets one only if its offset is
+    /// among the dead ones.
     fn add_original(&mut self, offset: i64, content: Content<'_>) -> Option<()> {
         // Compaction may have removed the records before this one.
         self.add_bare_letters(offset.saturating_sub(1))?;
@@ -212,6 +217,7 @@ impl<'a, I: Iterator<Item = (i64, &'a DeadRange)>> Builder<'a, I> {
         }
     }
 
+    /// Adds letters without a key and a value for the remaining offsets up to `last_offset`.
     fn add_bare_letters(&mut self, last_offset: i64) -> Option<()> {
         while self.offsets.peek()?.0 <= last_offset {
             self.add([None, None])?;
@@ -219,9 +225,12 @@ impl<'a, I: Iterator<Item = (i64, &'a DeadRange)>> Builder<'a, I> {
         Some(())
     }
 
+    /// Adds the letter for the next offset, unless the batch is full.
     fn add(&mut self, content: Content<'_>) -> Option<()> {
         let Letters { source, group, .. } = self.letters;
         let content_bytes: usize = content.iter().flatten().map(|it| it.len()).sum();
+        // The topic and the group count twice, because they may be in the key as well as in the
+        // headers.
         let bytes = content_bytes + 2 * (source.topic.len() + group.len()) + RECORD_OVERHEAD;
         if self.count > 0 && self.batch.size() + bytes > self.rules.bytes_max.min(BATCH_BYTES) {
             return None;

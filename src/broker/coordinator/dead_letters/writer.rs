@@ -53,8 +53,11 @@ pub struct DeadLetterWriter {
     replicas: Arc<ReplicaManager>,
     leaders: LeaderConnections,
     controller: ControllerChannel,
+    /// Limits the batches in memory to `BATCHES_MAX`.
     batches: Semaphore,
+    /// Limits the concurrent reads of original records to `READS_MAX`.
     reads: Semaphore,
+    /// Limits the rate of the warnings about failed attempts.
     failure_log: NodeDenialLog,
     /// The numbers of written records, of attempts, and of failed attempts.
     counts: [AtomicU64; 3],
@@ -176,6 +179,8 @@ impl DeadLetterWriter {
         self.counts.each_ref().map(|it| it.load(Ordering::Relaxed))
     }
 
+    /// Writes the remaining letters to `topic` batch by batch, and advances `letters.next_offset`
+    /// after each. `source` is the topic of the original records.
     async fn write_letters(
         &self,
         topic: &Arc<str>,
@@ -221,6 +226,8 @@ impl DeadLetterWriter {
         }
     }
 
+    /// Checks that the topic `name` may take dead letters, and chooses its partition for the
+    /// letters of the source partition `source_index`.
     fn target(&self, name: &Arc<str>, source_index: i32) -> Result<Target, Failure> {
         let image = (self.leaders.image)();
         let options = self.options.current();
@@ -334,6 +341,7 @@ impl DeadLetterWriter {
         built.ok().flatten().ok_or(Failure::NoSource)
     }
 
+    /// Appends a batch to a partition that this broker leads, and waits until it is committed.
     async fn append(&self, target: &Target, batch: Bytes) -> Result<(), Failure> {
         let partition = self
             .replicas
@@ -350,6 +358,7 @@ impl DeadLetterWriter {
         }
     }
 
+    /// Sends a batch to the leader on another broker, and waits until it is committed.
     async fn produce(&self, target: &Target, batch: Bytes) -> Result<(), Failure> {
         let to = PartitionName {
             topic: &target.name.topic,

@@ -46,6 +46,7 @@ impl Machine for GroupMachine {
     }
 
     fn state_bytes(&self) -> usize {
+        /// The estimated memory of a group without its offsets.
         const GROUP_BYTES: usize = 1 << 10;
         self.offsets.bytes + self.groups.len() * GROUP_BYTES
     }
@@ -106,6 +107,7 @@ impl GroupMachine {
         debug_assert!(ctx.outcome.records.is_empty() && ctx.outcome.responses.is_empty());
     }
 
+    /// Handles an expired deadline, except one that removes a member from a consumer group.
     fn expire(&mut self, ctx: &mut EventContext, deadline: Deadline) {
         match deadline {
             Deadline::Session(group, member) => self.expire_session(ctx, &group, &member),
@@ -131,6 +133,7 @@ impl GroupMachine {
         }
     }
 
+    /// Removes a member from a group of any type, without waiting for its session timeout.
     fn end_session(&mut self, ctx: &mut EventContext, EndSession { group, member }: EndSession) {
         if self.share(&group).is_some() {
             self.expire(ctx, Deadline::ShareSession(group, member));

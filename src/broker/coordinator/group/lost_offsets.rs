@@ -198,6 +198,7 @@ impl GroupMachine {
         }
     }
 
+    /// Classifies the sender of a commit.
     fn committer(&self, req: &CommitOffsets) -> Committer {
         let Some(group) = self.groups.get(&req.group).filter(|it| !it.is_empty()) else {
             return Committer::Outsider;

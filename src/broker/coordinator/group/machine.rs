@@ -268,6 +268,7 @@ impl GroupMachine {
         }
     }
 
+    /// Whether a record is within the size limit of a batch in `__consumer_offsets`.
     pub(super) fn fits(&self, record: &GroupRecord) -> bool {
         (self.settings.record_fits)(record)
     }

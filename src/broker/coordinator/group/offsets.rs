@@ -116,6 +116,7 @@ impl GroupMachine {
         }
     }
 
+    /// Checks that the sender of a commit may commit offsets for its group.
     fn check_commit(&self, req: &CommitOffsets) -> Result<(), ErrorCode> {
         let Some(group) = self.groups.get(&req.group) else {
             return match req.generation {
@@ -238,6 +239,7 @@ impl GroupMachine {
         }
     }
 
+    /// The partitions for which a group has committed offsets, for a fetch that names no topics.
     fn committed_partitions(&self, group: &str) -> Vec<RequestedTopic> {
         let image = (self.settings.view)().image;
         let topics = self.offsets.current_offsets(group, &image);
@@ -359,6 +361,7 @@ impl GroupMachine {
         ctx.outcome.is_divisible = true;
         let keep_ms = i64::from(self.config().offsets_retention_minutes) * 60_000;
         let image = (self.settings.view)().image;
+        // After the restore of a backup, offsets do not expire until their retention resumes.
         let resumes_ms = image.restore().map(|it| it.retention_resumes_ms(keep_ms));
         let is_paused = resumes_ms.is_some_and(|it| ctx.now.wall_ms < it);
         for (id, group) in &self.groups {

@@ -38,6 +38,9 @@ pub(crate) const NO_EXPIRY: i64 = -1;
 const TOPIC_ID_HEADER: &[u8] = b"topicId";
 const CURRENT_LEADER_EPOCH_HEADER: &[u8] = b"currentLeaderEpoch";
 
+/// Declares `GroupRecord` and its codec. Each entry has the record type, the variant with the types
+/// of its key and value, and the versions of the value that can be read. `flexible N` is the first
+/// version with the flexible encoding; without it, all versions have that encoding.
 macro_rules! records {
     ($(
         $(#[$doc:meta])*
@@ -208,6 +211,7 @@ impl StoredRecord for GroupRecord {
     fn decode(key: &[u8], value: Option<&[u8]>) -> Result<Option<Self>, Malformed> {
         let (kind, key) = split_version(key)?;
         let kind = match kind {
+            // 1 is the current record type of offset commits.
             LEGACY_OFFSET_COMMIT => 1,
             other => other,
         };

@@ -33,6 +33,8 @@ impl LastDecisions {
         self.with_current(|it| it.push(producer));
     }
 
+    /// Calls `access` with the producers that have decided a transaction in the current
+    /// millisecond.
     fn with_current<T>(&self, access: impl FnOnce(&mut Vec<ProducerId>) -> T) -> T {
         let Millisecond { time_ms, producers } = &mut *self.0.lock();
         let now_ms = clock::wall_ms();

@@ -19,6 +19,7 @@ use barnabas_protocol::messages::txn_markers::{
 use barnabas_protocol::tags;
 use barnabas_replica::partition::Partition;
 
+/// How long an inquiry waits for a broker. The findings of a slower one count as incomplete.
 const TIMEOUT: Duration = Duration::from_secs(1);
 
 impl TxnCoordinator {
@@ -69,6 +70,9 @@ impl TxnCoordinator {
         findings
     }
 
+    /// Asks the coordinator of `state`, a partition of `__transaction_state`, which transactions of
+    /// the request it may still end. Returns its epoch and their positions in the request, or
+    /// `None` if this broker does not lead the partition or the request fails.
     async fn find_known(
         &self,
         state: &Partition,
@@ -91,6 +95,7 @@ impl TxnCoordinator {
     }
 }
 
+/// Searches the logs of `partitions` for the highest epoch and the open transactions of a producer.
 async fn find_producer(partitions: &[Arc<Partition>], producer_id: i64) -> Findings {
     let mut findings = Findings {
         is_complete: true,

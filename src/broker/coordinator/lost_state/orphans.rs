@@ -25,6 +25,7 @@ struct Suspect {
     partition: Arc<Partition>,
     epoch: LeaderEpoch,
     producer: ActiveProducer,
+    /// The log end offset before the coordinators were asked about the transaction.
     log_end: i64,
 }
 
@@ -33,6 +34,7 @@ impl TxnCoordinator {
     /// broker runs. It sleeps while no transaction is open.
     pub(crate) async fn abort_orphans(self: Arc<Self>) {
         let markers = self.markers();
+        // The log end offset of each partition at the previous check.
         let mut ends = BTreeMap::new();
         loop {
             let partitions = markers.replicas.next_check_of_transactions().await;
@@ -75,6 +77,7 @@ impl TxnCoordinator {
         }
     }
 
+    /// Asks all coordinators about these transactions, and aborts those that none of them will end.
     async fn abort_unknown(&self, suspects: &[Suspect]) {
         let open = suspects.iter().map(|it| OpenTransaction {
             producer_id: it.producer.producer_id,
@@ -107,6 +110,7 @@ impl TxnCoordinator {
     }
 }
 
+/// Whether a partition of `__transaction_state` has had an unclean election.
 fn has_lost_state(image: &MetadataImage) -> bool {
     let topic = image.topics.topic_by_name(TRANSACTION_STATE_TOPIC);
     topic.is_some_and(|it| {
@@ -116,6 +120,7 @@ fn has_lost_state(image: &MetadataImage) -> bool {
     })
 }
 
+/// Whether every partition of `__transaction_state` has responded in its current leader epoch.
 fn has_all_coordinators(image: &MetadataImage, findings: &[Findings]) -> bool {
     let coordinators = findings.iter().flat_map(|it| &it.coordinators);
     let answered = BTreeSet::from_iter(coordinators.map(|it| (it.partition, it.epoch)));

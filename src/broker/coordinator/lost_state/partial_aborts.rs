@@ -26,6 +26,7 @@ use barnabas_protocol::error::ErrorCode;
 #[derive(Default)]
 pub(crate) struct PartialAborts(Mutex<BTreeMap<Arc<str>, PartialAbort>>);
 
+/// An abort during which some logs could not be searched, so that it may have missed partitions.
 struct PartialAbort {
     producer: ProducerEpoch,
     /// The partitions that are known not to have the aborted transaction open.

@@ -4,6 +4,9 @@
 //!
 //! An election proves no loss, so nothing here waits for a partition that is offline, and no step
 //! does harm if the coordinator has lost nothing.
+//!
+//! A transactional id is *unconfirmed* if its coordinator has loaded it from the log, and no
+//! producer has been initialized or has decided a transaction with it since.
 
 use std::sync::Arc;
 

@@ -27,7 +27,9 @@ use barnabas_state_machine::{Machine, Now, Outcome, RequestId};
 
 /// The options of a state machine, and its view of the node.
 pub(super) struct Settings {
+    /// After this many updates of a share partition, its next change is written as a snapshot.
     pub(super) updates_per_snapshot: u32,
+    /// The time between two rounds.
     pub(super) snapshot_interval: Duration,
     pub(super) prune_interval: Duration,
     /// A round starts early after this many records, which bounds the time of a load.
@@ -50,6 +52,7 @@ pub struct StateMachine {
     pub(super) next_offset: i64,
     /// The end of the log after the previous round of snapshots.
     round_end_offset: i64,
+    /// When the next round is due.
     snapshots_due: Option<Instant>,
     pruning_due: Option<Instant>,
 }
@@ -61,6 +64,7 @@ pub(super) struct State {
     /// The highest leader epoch of any reader or writer, below which leaders are fenced. It is kept
     /// separately because an initialization resets the epoch in `value`.
     highest_leader_epoch: LeaderEpoch,
+    /// The offset of the last snapshot in the log, or a lower one. The log is not pruned beyond it.
     snapshot_offset: i64,
     /// The number of updates since the snapshot.
     updates: u32,
@@ -283,6 +287,8 @@ impl StateMachine {
         Ok(self.states.get(key).map_or(StateSummary::UNKNOWN, summary))
     }
 
+    /// The state of a share partition for a read or a write by its leader. Fails if it is not
+    /// initialized, or if a later leader has used it. `operation` is for the error message.
     fn state_for_leader(
         &self,
         key: &SharePartitionKey,
@@ -307,6 +313,8 @@ impl StateMachine {
         Ok(epoch.ok_or(ErrorCode::UnknownTopicOrPartition)?)
     }
 
+    /// The record for a change: an update, or a snapshot that includes it once the state has
+    /// `updates_per_snapshot` updates.
     fn update_or_snapshot(
         &self,
         key: SharePartitionKey,
@@ -352,6 +360,7 @@ impl StateMachine {
         }
     }
 
+    /// The outcome that appends these records. If there are any, the timers are started.
     fn append(&mut self, records: Records, now: Now) -> Outcome<Self> {
         self.next_offset = now.end_offset;
         if !records.is_empty() {
@@ -364,6 +373,8 @@ impl StateMachine {
         }
     }
 
+    /// Schedules the next round and the next pruning unless they are scheduled. Both become due at
+    /// once if the log has grown too much since the last round.
     fn start_timers(&mut self, now: Now) {
         let settings = &self.settings;
         // A round writes up to one snapshot for each state. With many states, rounds are spaced
@@ -384,6 +395,7 @@ impl StateMachine {
     /// case their deletion was missed or could not be stored.
     fn snapshot_cold_states(&mut self, now: Now) -> Outcome<Self> {
         let needed_records = now.end_offset - self.first_needed_offset(now);
+        // New snapshots shorten the log only if its needed part has more than one record per state.
         let can_shrink = usize::try_from(needed_records).is_ok_and(|it| it > self.states.len());
         let mut records = Vec::new();
         for (key, state) in &self.states {
@@ -403,6 +415,8 @@ impl StateMachine {
         self.append(records, now)
     }
 
+    /// The offset of the oldest snapshot that a replay needs, or the end of the log if there is
+    /// none.
     fn first_needed_offset(&self, now: Now) -> i64 {
         let offsets = self.states.values().map(|it| it.snapshot_offset);
         offsets.min().unwrap_or(now.end_offset)
@@ -420,6 +434,7 @@ impl StateMachine {
     }
 }
 
+/// Merges an update into the state of a share partition.
 fn apply(update: &ShareUpdateValue, value: &mut ShareSnapshotValue) {
     if update.start_offset != NO_START_OFFSET {
         value.start_offset = update.start_offset;

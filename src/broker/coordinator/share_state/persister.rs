@@ -43,7 +43,9 @@ pub struct Persister {
     brokers: Arc<LeaderConnections>,
     /// The lock lets one request at a time create the topic.
     create_topic: tokio::sync::Mutex<TopicCreator>,
+    /// Keeps the writes of each share partition in order.
     queues: Arc<WriteQueues>,
+    /// Combines the writes for other brokers into messages.
     outboxes: Arc<Outboxes>,
 }
 
@@ -120,6 +122,7 @@ impl Persister {
             .push(write, move |write| this.clone().write_until_final(write))
     }
 
+    /// Sends a write, and retries it until its result is final or `RETRY_TIME` has passed.
     async fn write_until_final(self: Arc<Self>, write: WriteState) -> Result<(), Refusal> {
         let mut retries = Retries::new();
         loop {
@@ -142,8 +145,11 @@ impl Persister {
         }
     }
 
+    /// Sends requests to their coordinators, and retries each until its result is final or
+    /// `RETRY_TIME` has passed. Requests with the same route and group are sent together.
     async fn call_all<C: StateCall>(&self, calls: Vec<C>) -> Vec<Result<C::Output, Refusal>> {
         let mut results = vec![Err(ErrorCode::CoordinatorNotAvailable.into()); calls.len()];
+        // The positions of the requests that have no final result yet.
         let mut open: Vec<usize> = (0..calls.len()).collect();
         let mut retries = Retries::new();
         loop {
@@ -177,6 +183,7 @@ impl Persister {
         }
     }
 
+    /// Makes one attempt for requests that have the same route and group.
     async fn call_once<C: StateCall>(
         &self,
         route: Route,
@@ -218,6 +225,7 @@ impl Persister {
         Refusal::new(ErrorCode::CoordinatorNotAvailable, why)
     }
 
+    /// Whether a result is a success, or an error that a retry would not change.
     fn is_final<T>(&self, key: &SharePartitionKey, result: &Result<T, Refusal>) -> bool {
         let Err(Refusal { code, .. }) = result else {
             return true;
@@ -237,6 +245,7 @@ const RETRIABLE: [ErrorCode; 4] = [
     ErrorCode::NetworkException,
 ];
 
+/// The error for a request whose retries have ended, with the message of its last attempt.
 fn not_available(last: Refusal) -> Refusal {
     Refusal::new(
         ErrorCode::CoordinatorNotAvailable,

@@ -51,6 +51,8 @@ impl StoredRecord for StateRecord {
             Self::Snapshot(key, _) => (SNAPSHOT, key),
             Self::Update(key, _) => (UPDATE, key),
         };
+        // The record type, the length of the group id, the topic id and the partition take 24
+        // bytes.
         let mut bytes = Vec::with_capacity(key.group.len() + 24);
         let writer = &mut Writer::new(&mut bytes, 0, false);
         kind.write(writer);
@@ -62,6 +64,7 @@ impl StoredRecord for StateRecord {
 
     fn value(&self) -> Option<Vec<u8>> {
         let mut bytes = Vec::with_capacity(96);
+        // A value begins with its version, 0, as int16.
         bytes.extend([0, 0]);
         match self {
             Self::Snapshot(_, value) => codec::encode(value.as_ref()?, 0, true, &mut bytes),
@@ -98,6 +101,8 @@ fn decode_value<V: Field>(value: &[u8]) -> Result<V, Malformed> {
 
 /// An upper bound for the size of a batch with a snapshot that has this many ranges.
 pub(super) fn snapshot_bytes(key: &SharePartitionKey, ranges: usize) -> usize {
+    // A range takes 20 bytes: two offsets, a state, a count and an empty list of tagged fields. The
+    // 256 bytes cover the header of the batch and all other fields.
     256 + key.group.len() + 20 * ranges
 }
 

@@ -77,6 +77,7 @@ pub struct InitializeState {
 pub struct ReadState {
     pub key: SharePartitionKey,
     pub leader_epoch: LeaderEpoch,
+    /// The unclean elections of the partition, with the offsets from which they have lost records.
     pub lost_tails: Vec<LostTail>,
 }
 

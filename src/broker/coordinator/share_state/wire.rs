@@ -32,6 +32,7 @@ pub trait StateCall:
 
     /// What the request does, in the words of Kafka's error messages.
     const ACTION: &'static str;
+    /// Whether this is WriteShareGroupState, whose durations are measured for the metrics.
     const IS_WRITE: bool;
 
     fn key(&self) -> &SharePartitionKey;
@@ -47,7 +48,11 @@ pub trait StateCall:
     fn from_response(response: <Self::Message as KafkaRequest>::Response) -> Vec<Outcome<Self>>;
 }
 
-/// Declares a call by its fields: from and to a partition of the request, and of the response.
+/// Implements `StateCall` for a request type. The first line names the type with its key field,
+/// Kafka's request message, the output and the `ACTION`. Four conversions follow, written like
+/// closures. Under `request`, the first builds the call from its key and a partition of the
+/// message, and the second fills such a partition from the call. Under `response`, the first builds
+/// the output from a partition of the response, and the second fills one from the output.
 macro_rules! state_call {
     (
         $call:ident.$key_field:tt as $message:ident -> $output:ty, $action:literal;

@@ -36,6 +36,7 @@ pub(super) struct WriteQueues {
     tasks: Tasks,
 }
 
+/// A queued item with the sender for its result.
 type Waiting<T> = (T, oneshot::Sender<Written>);
 
 /// The result of a write. The write goes on if this is dropped.
@@ -142,6 +143,8 @@ impl Turn {
         Some((merged, senders))
     }
 
+    /// Performs `first` and then all further queued writes, one at a time, and sends each result to
+    /// the callers whose writes were merged into it.
     async fn drain<F>(mut self, first: Merged, perform: impl Fn(WriteState) -> F)
     where
         F: Future<Output = Written>,
@@ -201,6 +204,7 @@ impl Drop for PendingWrite {
     }
 }
 
+/// The received result, or COORDINATOR_NOT_AVAILABLE if the write was dropped without one.
 fn or_stopped(received: Result<Written, oneshot::error::RecvError>) -> Written {
     received.unwrap_or_else(|_| Err(ErrorCode::CoordinatorNotAvailable.into()))
 }

@@ -46,6 +46,7 @@ pub(crate) struct TxnSettings {
     pub(crate) timeout_interval: Duration,
     /// The interval at which transactional ids are checked for expiration.
     pub(crate) expiration_interval: Duration,
+    /// How long an unused transactional id is kept (`transactional.id.expiration.ms`).
     pub(crate) expiration_ms: i64,
     /// The longest time that [`AwaitCompletion`] waits.
     pub(crate) completion_wait: Duration,
@@ -57,6 +58,8 @@ pub(crate) struct TxnSettings {
 /// The transactional ids of one partition of `__transaction_state`. Only `ids` is durable.
 pub struct TxnMachine {
     settings: Arc<TxnSettings>,
+    /// The leader epoch of this partition. Markers carry it, so that those of a former coordinator
+    /// are fenced.
     coordinator_epoch: i32,
     ids: BTreeMap<Arc<str>, TxnMetadata>,
     /// The requests that wait until a transaction is complete.
@@ -86,9 +89,13 @@ struct FirstCheck {
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 enum Deadline {
+    /// The markers of the transactions that an earlier coordinator has prepared are to be sent.
     InheritedMarkers,
+    /// The next check for transactions that have timed out is due.
     Timeouts,
+    /// The next check for expired transactional ids is due.
     Expiration,
+    /// The requests that wait for the completion of this id's transaction have waited long enough.
     Waiting(Arc<str>),
 }
 
@@ -158,6 +165,8 @@ impl TxnMachine {
         let known = self.known(&request.transactional_id)?;
         let next = known.with_partitions(request, step.now.wall_ms)?;
         let codes = request.partitions.iter().map(|it| {
+            // A verification adds nothing, so it fails for a partition that is not in the
+            // transaction.
             if next.is_some() || known.stored.contains(it) {
                 ErrorCode::None
             } else {
@@ -185,6 +194,7 @@ impl TxnMachine {
         Ok(producer)
     }
 
+    /// Completes a prepared transaction whose markers are all written.
     fn complete(&mut self, step: &mut Step, id: &Arc<str>) {
         if let Some(next) = self.ids.get(id).and_then(TxnMetadata::completed) {
             self.write(step, id, next);
@@ -193,6 +203,8 @@ impl TxnMachine {
         self.end_waiting(step, id);
     }
 
+    /// Lets a request wait until the prepared transaction of `id` is complete, for at most
+    /// `completion_wait`. Without such a transaction, it is answered at once.
     fn await_completion(&mut self, step: &mut Step, request_id: RequestId, id: &Arc<str>) {
         self.waiting.entry(id.clone()).or_default().push(request_id);
         let state = self.ids.get(id).map(|it| it.stored.state);
@@ -271,6 +283,7 @@ impl TxnMachine {
         known
     }
 
+    /// Skips epochs of a transactional id if some log has a higher one than this coordinator.
     fn raise_epoch(&mut self, step: &mut Step, request: &RaiseEpoch) -> Result<(), ErrorCode> {
         let id = &request.transactional_id;
         let version = (self.settings.version)();
@@ -304,6 +317,8 @@ impl TxnMachine {
         listed.collect()
     }
 
+    /// Aborts the open transactions that are older than their timeout, by the wall clock or by the
+    /// monotonic time since their first check.
     fn abort_timed_out(&mut self, step: &mut Step) {
         let earlier = std::mem::take(&mut self.first_checks);
         let mut late = Vec::new();
@@ -376,10 +391,13 @@ impl TxnMachine {
         }
     }
 
+    /// The state of a transactional id, or the error for a request with an unknown one.
     fn known(&self, id: &str) -> Result<&TxnMetadata, ErrorCode> {
         self.ids.get(id).ok_or(ErrorCode::InvalidProducerIdMapping)
     }
 
+    /// Adds the record with the next state of a transactional id to the outcome. If that state is
+    /// prepared, its markers become an effect.
     fn write(&mut self, step: &mut Step, id: &Arc<str>, mut next: TxnMetadata) {
         next.stored.updated_ms = step.now.wall_ms;
         step.outcome.effects.extend(self.markers(id, &next));
@@ -423,6 +441,7 @@ impl TxnMachine {
         self.schedule(Deadline::Expiration, now, self.settings.expiration_interval);
     }
 
+    /// Sets a timer unless it is already running.
     fn schedule(&mut self, deadline: Deadline, now: Now, after: Duration) {
         if !self.timers.is_set(&deadline) {
             self.timers.set(deadline, now.instant + after);
@@ -519,6 +538,7 @@ impl Machine for TxnMachine {
     }
 
     fn state_bytes(&self) -> usize {
+        /// The estimated memory of one transactional id.
         const ID_BYTES: usize = 320;
         self.ids.len() * ID_BYTES
     }

@@ -55,6 +55,7 @@ impl TxnState {
         Self::NAMES[usize::from(self.id())]
     }
 
+    /// Kafka's id of the state, which records store and which is its index in `NAMES`.
     fn id(self) -> u8 {
         match self {
             Self::Empty => 0,
@@ -171,6 +172,7 @@ pub struct TxnRecord {
 
 impl StoredRecord for TxnRecord {
     fn key(&self) -> Vec<u8> {
+        // A key begins with its record type as int16. This topic has only the type 0.
         let mut key = vec![0, 0];
         codec::encode(&self.transactional_id, 0, false, &mut key);
         key
@@ -195,6 +197,7 @@ impl StoredRecord for TxnRecord {
         };
         match value {
             None => {}
+            // A value begins with its version as int16.
             Some([0, version @ (0 | 1), bytes @ ..]) => {
                 record.is_flexible = *version == 1;
                 let mut value: Transaction =

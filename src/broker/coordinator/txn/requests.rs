@@ -54,6 +54,8 @@ pub struct InitProducer {
     pub timeout_ms: i32,
     /// The id and epoch of a producer that continues after an error (KIP-360).
     pub current: Option<ProducerEpoch>,
+    /// A new producer id, which the caller adds when it repeats the request after
+    /// `NeedsProducerId`.
     pub unused_id: Option<ProducerId>,
 }
 
@@ -85,6 +87,8 @@ pub struct EndTransaction {
     pub commit: bool,
     /// Whether each transaction has an epoch of its own (transaction version 2).
     pub bumps_epoch: bool,
+    /// A new producer id, which the caller adds when it repeats the request after
+    /// `NeedsProducerId`.
     pub unused_id: Option<ProducerId>,
 }
 
@@ -147,6 +151,7 @@ pub struct FindKnown(pub Arc<[OpenTransaction]>);
 #[derive(Clone, Debug)]
 pub struct RaiseEpoch {
     pub transactional_id: Arc<str>,
+    /// The producer id with the highest epoch that a log may have.
     pub logged: ProducerEpoch,
 }
 

@@ -1,5 +1,8 @@
 //! How each request changes one transactional id, with the order of checks and the error codes of
 //! Kafka (TransactionCoordinator, TransactionMetadata; KIP-98, KIP-360, KIP-890).
+//!
+//! The methods of `TxnMetadata` do not change it. They return its next state, which takes effect
+//! when its record is appended.
 
 use super::records::{NO_EPOCH, NO_PRODUCER_ID, Transaction, TxnState};
 use super::requests::{
@@ -267,6 +270,8 @@ impl TxnMetadata {
         Ok(self)
     }
 
+    /// The prepared state for an EndTxn request. If the decision uses up the epochs of the producer
+    /// id, it also stores the id for the next transaction.
     fn decided(&self, request: &EndTransaction) -> Result<Self, NotBumped> {
         debug_assert!(
             request.producer == self.producer(),
@@ -279,6 +284,8 @@ impl TxnMetadata {
         Ok(next)
     }
 
+    /// The state Prepare with this decision. If `bumps_epoch` is set, the epoch rises, as in
+    /// transaction version 2.
     fn prepared(&self, commit: bool, bumps_epoch: bool) -> Self {
         let mut next = self.clone();
         next.stored.state = TxnState::Prepare { commit };

@@ -26,6 +26,8 @@ const NEW_MEMBER_JOIN_TIMEOUT_MS: i32 = 5 * 60 * 1000;
 
 // Handling of JoinGroup requests.
 impl GroupMachine {
+    /// Handles a JoinGroup request. The response may have to wait until the other members have
+    /// joined.
     pub(in crate::group) fn join(
         &mut self,
         ctx: &mut EventContext,
@@ -74,6 +76,7 @@ impl GroupMachine {
         }
     }
 
+    /// Checks a join as far as that is possible before its group is created or converted.
     fn check_join(&self, req: &JoinGroup) -> Result<(), ErrorCode> {
         if req.group.is_empty() {
             return Err(ErrorCode::InvalidGroupId);
@@ -110,6 +113,8 @@ impl GroupMachine {
         usize::try_from(self.config().group_max_size).unwrap_or(usize::MAX)
     }
 
+    /// Handles a join without a member id, which comes from a new member or from a static member
+    /// that has restarted.
     fn join_new(&mut self, ctx: &mut EventContext, request_id: RequestId, req: JoinGroup) {
         let uuid = (self.settings.uuid)();
         let Some(group) = self.classic(&req.group) else {
@@ -135,6 +140,8 @@ impl GroupMachine {
         }
     }
 
+    /// Handles a join with a member id, which either belongs to a member or was given out with
+    /// MEMBER_ID_REQUIRED.
     fn join_again(&mut self, ctx: &mut EventContext, request_id: RequestId, mut req: JoinGroup) {
         let Some(group) = self.classic(&req.group) else {
             return;
@@ -203,6 +210,7 @@ impl GroupMachine {
         self.once_appended(ctx, move |machine, ctx| machine.join(ctx, request_id, req));
     }
 
+    /// Adds a new member with the id `id`. If the group has no record yet, that is appended first.
     fn add(&mut self, ctx: &mut EventContext, request_id: RequestId, req: JoinGroup, id: Arc<str>) {
         let Some(group) = self.classic(&req.group) else {
             return;
@@ -311,6 +319,7 @@ impl GroupMachine {
         });
     }
 
+    /// Logs the join of `member` as a cause for a rebalance of the group `id`.
     fn log_join(
         &mut self,
         ctx: &EventContext,
@@ -343,6 +352,7 @@ impl GroupMachine {
         left
     }
 
+    /// Removes one member of a LeaveGroup request from the group `id`.
     fn remove_leaving_member(
         &mut self,
         ctx: &mut EventContext,
@@ -408,6 +418,8 @@ impl GroupMachine {
         }
     }
 
+    /// Removes a member whose session has timed out, or a member id that was given out but not used
+    /// in time.
     pub(in crate::group) fn expire_session(
         &mut self,
         ctx: &mut EventContext,

@@ -27,8 +27,10 @@ const INITIAL_QUIET_MS: i32 = 30;
 /// Kafka's default.
 const INITIAL_DELAY_MAX_MS: i32 = 3000;
 
+/// How the first rebalance of an empty group waits for further members.
 #[derive(Clone, Copy)]
 struct InitialRebalanceDelay {
+    /// The length of one wait. It is repeated while further members join.
     step_ms: i32,
     /// Whether each joining member restarts the delay. Kafka extends the delay only after it has
     /// passed.
@@ -37,6 +39,8 @@ struct InitialRebalanceDelay {
 
 // The join phase of a rebalance.
 impl GroupMachine {
+    /// Starts a rebalance, or completes the join phase of the current one if all members have
+    /// joined.
     pub(super) fn rebalance_or_complete(&mut self, ctx: &mut EventContext, id: &Arc<str>) {
         match self.classic(id) {
             Some(group) if group.state == ClassicGroupState::PreparingRebalance => {
@@ -199,6 +203,7 @@ impl GroupMachine {
         }
     }
 
+    /// Ends the join phase for the members: responds to their joins and restarts their sessions.
     fn respond_to_joined_members(&mut self, ctx: &mut EventContext, id: &Arc<str>) {
         let Some(group) = self.classic(id) else {
             return;
@@ -283,6 +288,8 @@ impl GroupMachine {
         });
     }
 
+    /// Validates a SyncGroup request, and returns the state of its group, which is
+    /// `CompletingRebalance` or `Stable`.
     fn check_sync(&mut self, req: &SyncGroup) -> Result<ClassicGroupState, ErrorCode> {
         if req.group.is_empty() {
             return Err(ErrorCode::InvalidGroupId);
@@ -435,6 +442,7 @@ fn fail_waiting_syncs(
     released
 }
 
+/// The successful JoinGroup response for a member. Only the leader gets the list of members.
 pub(super) fn join_result(group: &ClassicGroup, member: &Arc<str>) -> JoinResult {
     let members = if group.is_leader(member) {
         group.joined_members()

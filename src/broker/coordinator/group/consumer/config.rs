@@ -27,9 +27,12 @@ use barnabas_state_machine::Now;
 /// them.
 #[derive(Clone, Debug)]
 pub(super) struct GroupConfig {
+    /// The Kafka release that corresponds to the `metadata.version` of the cluster.
     pub(super) release: Release,
     pub(super) session_timeout_ms: i32,
+    /// The heartbeat interval that members are given.
     pub(super) interval_ms: i32,
+    /// The minimum time between two target assignments.
     assignment_interval_ms: i32,
     pub(super) size_max: usize,
     /// The assignors that members may request. The first one is the default.
@@ -75,6 +78,7 @@ impl GroupConfig {
         known.map(|(_, assignor)| *assignor)
     }
 
+    /// The name of the assignor that most members request, or else that of the default one.
     pub(super) fn assignor_of(&self, group: &ConsumerGroup) -> Arc<str> {
         let preferred = group.preferred_assignor();
         let default = || self.assignors.first().map(|(name, _)| name.clone());

@@ -9,6 +9,9 @@
 //!
 //! The functions here have no side effects: they read the group, the cluster metadata and the
 //! clock. `members` applies their results.
+//!
+//! A *draft* is the group with the records of this request applied to it. It collects these
+//! records, and the stored group changes only when they are appended.
 
 use std::borrow::Cow;
 use std::sync::Arc;
@@ -45,6 +48,8 @@ pub(super) struct DecisionInputs<'a> {
     pub(super) now: Now,
     pub(super) view: &'a MetadataView,
     pub(super) config: &'a GroupConfig,
+    /// How far the group has already checked the cluster metadata and resolved its regular
+    /// expressions.
     pub(super) known: RefreshState,
 }
 
@@ -131,6 +136,7 @@ pub(super) fn check(req: &ConsumerHeartbeat, config: &GroupConfig) -> Result<(),
     }
 }
 
+/// Checks that a heartbeat with epoch 0, which joins the group, has all required fields.
 fn check_join(req: &ConsumerHeartbeat) -> Result<(), Refusal> {
     let words = if req.rebalance_timeout_ms.is_none() {
         "RebalanceTimeoutMs must be provided in first request."
@@ -358,10 +364,11 @@ pub(super) fn update_subscription(
         draft.write(draft.group.epoch_record(1, 0));
         draft.write(draft.group.target_epoch_record(1, NEVER_ASSIGNED));
     }
-    // A new group must leave epoch 0.
+    // Whether the group epoch must rise. It must in a new group, which has to leave epoch 0.
     let mut bumps = draft.group.epoch == 0;
     let before = member.subscribed_regex();
     let after = updated.subscribed_regex();
+    // The member's former regular expression, if no other member has it. Its record is deleted.
     let mut unused = None;
     if before != after {
         unused = before.filter(|pattern| draft.group.regex_subscriber_count(pattern) == 1);
@@ -495,6 +502,7 @@ fn subscribes(
     topic.is_some_and(|topic| group.member_subscribes(member, &topic.name))
 }
 
+/// Runs the assignor, and writes the target assignments that have changed and their epoch.
 fn assign(draft: &mut GroupDraft<'_>, inputs: &DecisionInputs<'_>) {
     let spec = subscription::group_spec(&draft.group, &inputs.view.image);
     let name = inputs.config.assignor_of(&draft.group);

@@ -181,6 +181,8 @@ impl GroupMachine {
         }
     }
 
+    /// Handles a heartbeat with which a member leaves. A static member that leaves temporarily
+    /// stays in the group and keeps its assignment.
     fn consumer_leave(
         &mut self,
         ctx: &mut EventContext,
@@ -363,6 +365,7 @@ impl GroupMachine {
         }
     }
 
+    /// Stores the topics that a background task has found for the regular expressions of a group.
     pub(in crate::group) fn store_regexes(
         &mut self,
         ctx: &mut EventContext,

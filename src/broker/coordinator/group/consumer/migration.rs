@@ -121,6 +121,8 @@ fn check_owners(group: &str, members: &[Member]) -> Result<(), Refusal> {
     Ok(())
 }
 
+/// Converts a member of a classic group to a member of a consumer group that still uses the classic
+/// protocol.
 fn upgrade_member(
     classic: &ClassicGroup,
     id: &Arc<str>,
@@ -257,8 +259,9 @@ impl GroupMachine {
     }
 
     /// Converts a consumer group to a classic group. The members in `leaving` are removed, and
-    /// `joining` may replace one of them. Returns false and writes nothing if the group record
-    /// would be too large.
+    /// `joining`, a member with its assignment, may replace one of them. If `rebalances` is set,
+    /// the classic group then starts a rebalance. Returns false and writes nothing if the group
+    /// record would be too large.
     pub(super) fn downgrade_to_classic_group(
         &mut self,
         ctx: &mut EventContext,
@@ -318,6 +321,7 @@ impl GroupMachine {
     }
 }
 
+/// Builds the stable classic group with these members, each of which gets its target assignment.
 fn to_classic(
     group: &ConsumerGroup,
     members: &[(Arc<Member>, Arc<Assignment>)],

@@ -24,6 +24,7 @@ use barnabas_protocol::subscription::{self, PROTOCOL_TYPE, Subscription};
 use barnabas_state_machine::RequestId;
 
 impl GroupMachine {
+    /// Handles a JoinGroup request of a classic member to a consumer group.
     pub(in crate::group) fn join_consumer(
         &mut self,
         ctx: &mut EventContext,
@@ -76,6 +77,7 @@ impl GroupMachine {
             is_classic: true,
         };
         let holder = req.instance.as_ref().and_then(|it| group.static_member(it));
+        // The static member whose place this one takes, unless it is the same classic member.
         let replaced = holder.filter(|old| old.id != id || !old.is_classic());
         let replaced = replaced.cloned();
         let member = heartbeat::find_or_create_member(&mut draft, &entry, |_| Ok(()))?;
@@ -141,6 +143,7 @@ impl GroupMachine {
         Ok(())
     }
 
+    /// Responds to a join without naming a leader, so that the member does not compute assignments.
     fn respond_to_join(
         &self,
         ctx: &mut EventContext,
@@ -188,6 +191,8 @@ impl GroupMachine {
         Ok((group, found))
     }
 
+    /// Handles a SyncGroup request to a consumer group, and returns the member's current
+    /// assignment.
     pub(in crate::group) fn sync_consumer(
         &mut self,
         ctx: &EventContext,
@@ -233,6 +238,8 @@ impl GroupMachine {
         })
     }
 
+    /// Handles a classic Heartbeat request to a consumer group. REBALANCE_IN_PROGRESS makes the
+    /// member rejoin, which is how it gets a new assignment.
     pub(in crate::group) fn heartbeat_consumer(
         &mut self,
         ctx: &EventContext,
@@ -274,6 +281,7 @@ impl GroupMachine {
         member.epoch < group.target_epoch || (member.epoch < group.epoch && is_due())
     }
 
+    /// Handles a LeaveGroup request to a consumer group, and returns a result for each member.
     pub(in crate::group) fn leave_consumer(
         &mut self,
         ctx: &mut EventContext,

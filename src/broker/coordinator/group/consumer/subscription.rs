@@ -53,6 +53,8 @@ pub(super) fn group_spec(group: &ConsumerGroup, image: &MetadataImage) -> GroupS
     spec
 }
 
+/// The ids of the existing topics that a member is subscribed to, by name or by regular expression.
+/// Also adds the number of partitions of each to `partitions`.
 fn subscribed_topic_ids(
     group: &ConsumerGroup,
     member: &Member,

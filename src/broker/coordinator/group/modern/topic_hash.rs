@@ -28,6 +28,7 @@ pub(crate) fn topics_hash<'a>(
 
 pub(crate) fn topic_hash(topic: &Topic, image: &MetadataImage) -> u64 {
     let mut out = vec![TOPIC_HASH_MAGIC_BYTE];
+    // Each half of the id is hashed as a little-endian number, so its bytes are reversed.
     let (high, low) = topic.id.0.0.split_at(8);
     out.extend(high.iter().rev());
     out.extend(low.iter().rev());

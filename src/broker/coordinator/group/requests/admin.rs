@@ -97,6 +97,7 @@ pub struct GroupSummary {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TopicOffsets {
     pub topic: Arc<str>,
+    /// The partition index, the offset and the number of finished records of each partition.
     rows: PackedRows<3>,
 }
 
@@ -111,6 +112,7 @@ pub struct PartitionOffset {
 
 /// The position of a group in one partition.
 pub struct GroupPosition {
+    /// The partition and the offset.
     pub at: (TopicPartition, i64),
     /// For a share group, the number of records above the offset that are already acknowledged or
     /// archived.

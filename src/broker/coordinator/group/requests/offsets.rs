@@ -83,6 +83,7 @@ pub struct EndOffsetTransaction {
     pub(crate) producer: Producer,
     pub(crate) coordinator_epoch: i32,
     pub(crate) committed: bool,
+    /// The base timestamp of the marker, unless it is the current time.
     pub(crate) timestamp: Option<i64>,
 }
 

@@ -78,6 +78,8 @@ fn distribute(
     if partitions.is_empty() || subscribers.is_empty() {
         return;
     }
+    // Each partition has `sharers` places, and each place is given to one member. `free` counts the
+    // places of each partition that are not given out yet.
     let sharers = subscribers.len().div_ceil(partitions.len());
     let places = sharers * partitions.len();
     let count = subscribers.len();
@@ -100,6 +102,7 @@ fn distribute(
     });
     let quota = |rank: usize| places / count + usize::from(rank < places % count);
 
+    // First each member keeps its previous partitions, as far as its quota and their places allow.
     for (rank, (_, share)) in shares.iter_mut().enumerate() {
         let mut room = quota(rank);
         share.retain(|partition| match free.get_mut(partition) {
@@ -111,6 +114,7 @@ fn distribute(
             Some(_) | None => false,
         });
     }
+    // Then the remaining places go to the members that are below their quota.
     let open = partitions.into_iter().map(|it| (it, free[&it]));
     let mut open: VecDeque<_> = open.filter(|(_, left)| *left > 0).collect();
     for (rank, (member, mut share)) in shares.into_iter().enumerate() {

@@ -9,6 +9,10 @@
 //! 5. give the member its target assignment.
 //!
 //! The functions here have no side effects. `members` applies their results.
+//!
+//! A *draft* is the group with the records of this request applied to it. The *state* of a
+//! partition is what the share coordinator stores for it; a partition is assigned only once its
+//! state is initialized.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -88,6 +92,8 @@ pub(super) fn heartbeat(
         new_states = update_group(&mut draft, is_resubscribed, &missing, inputs);
     }
     let pending = draft.group.activity.change.as_ref();
+    // The response waits for an initialization only if that has just begun, and concerns a topic of
+    // this member.
     let is_due_soon = !new_states.is_empty()
         || pending.is_some_and(|it| inputs.now.instant < it.since + HEARTBEAT_WAIT_MAX);
     let member = draft.group.members[&req.member].clone();
@@ -195,6 +201,8 @@ fn update_group(
     }
 }
 
+/// Writes the record that marks the `missing` partitions as initializing, and returns the requests
+/// for their states.
 fn begin_initializing(
     draft: &mut GroupDraft<'_>,
     missing: &Assignment,
@@ -279,6 +287,7 @@ fn may_assign(group: &ShareGroup, inputs: &DecisionInputs<'_>) -> bool {
         || !age_ms.is_ok_and(|ms| ms < inputs.settings.assignment_interval.as_millis())
 }
 
+/// Runs the assignor, and writes the target assignments that have changed and their epoch.
 fn assign_targets(draft: &mut GroupDraft<'_>, inputs: &DecisionInputs<'_>) {
     let group = &*draft.group;
     let image = &*inputs.view.image;

@@ -72,6 +72,8 @@ impl GroupMachine {
         }
     }
 
+    /// Handles a heartbeat of a member that joins or stays. Returns `None` if the response waits
+    /// for the initialization of partitions.
     fn stay_in_share_group(
         &mut self,
         ctx: &mut EventContext,

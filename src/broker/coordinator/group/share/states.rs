@@ -127,6 +127,7 @@ impl GroupMachine {
 
 // The start and the end of a change.
 impl GroupMachine {
+    /// Marks `topics` as being deleted, and starts the deletion of their states.
     fn start_deletion(
         &mut self,
         ctx: &mut EventContext,
@@ -228,6 +229,7 @@ impl GroupMachine {
         if let Some(refusal) = first_failure {
             warn!(group = &*id, %refusal, "the share coordinator has not changed states of a group");
         }
+        // The result for a deletion of the group. It fails if a member has joined meanwhile.
         let outcome = match first_failure {
             Some(refusal) => Err(refusal.code),
             None if !group.members.is_empty() => Err(ErrorCode::NonEmptyGroup),

@@ -267,20 +267,25 @@ pub(crate) struct Resolution {
 pub(crate) struct ConsumerGroup {
     pub(crate) id: Arc<str>,
     pub(crate) epoch: i32,
+    /// The hash of the subscribed topics at the group epoch. Another hash raises the epoch.
     pub(crate) metadata_hash: i64,
+    /// The group epoch for which the target assignment was computed.
     pub(crate) target_epoch: i32,
     /// The time of the target assignment in milliseconds since 1970, or [`NEVER_ASSIGNED`].
     pub(crate) assigned_at_ms: i64,
     pub(crate) members: BTreeMap<Arc<str>, Arc<Member>>,
+    /// The target assignment of each member, by member id.
     pub(crate) targets: BTreeMap<Arc<str>, Arc<Assignment>>,
     pub(crate) regexes: BTreeMap<Arc<str>, ResolvedRegex>,
     /// Whether the log has a partition metadata record, which Kafka 4.1 no longer writes.
     pub(crate) has_partition_metadata: bool,
     /// The member id of each static member by instance id.
     instances: HashMap<Arc<str>, Arc<str>>,
+    /// The id of the member that owns each partition or has not revoked it yet.
     owners: HashMap<TopicId, BTreeMap<i32, Arc<str>>>,
     /// The number of subscriptions of each topic, by name and by resolved regular expressions.
     subscribers: BTreeMap<Arc<str>, usize>,
+    /// The number of members that are subscribed to each regular expression.
     regex_subscribers: BTreeMap<Arc<str>, usize>,
     classic_members: usize,
 }
@@ -372,6 +377,7 @@ impl ConsumerGroup {
         }
     }
 
+    /// The record that sets the group epoch and the hash of the subscribed topics.
     pub(crate) fn epoch_record(&self, epoch: i32, metadata_hash: i64) -> GroupRecord {
         let value = ConsumerGroupMetadataValue {
             epoch,
@@ -389,6 +395,7 @@ impl ConsumerGroup {
         GroupRecord::ConsumerGroupTargetAssignmentMember(key, Some(value))
     }
 
+    /// The record of the group epoch and the time for which the target assignment was computed.
     pub(crate) fn target_epoch_record(
         &self,
         assignment_epoch: i32,
@@ -428,6 +435,7 @@ impl ConsumerGroup {
         ]
     }
 
+    /// The records that delete the group with all its members.
     pub(crate) fn tombstones(&self) -> Vec<GroupRecord> {
         let keys = || self.members.keys().map(|id| member_key(&self.id, id));
         let mut records = Vec::new();
@@ -502,6 +510,8 @@ impl Replay for ConsumerGroup {
                 Some(value) => {
                     self.update_member(&key.member, |member| member.apply_assignment(value))
                 }
+                // The tombstone of the assignment precedes that of the member's metadata. Until
+                // then, the member stays in the group without partitions.
                 None if self.members.contains_key(&key.member) => {
                     let gone = ConsumerGroupCurrentMemberAssignmentValue {
                         member_epoch: LEAVE_GROUP_EPOCH,
@@ -524,6 +534,7 @@ impl Replay for ConsumerGroup {
 }
 
 impl ConsumerGroup {
+    /// Changes a member, which is created if it is missing, and updates the indexes.
     fn update_member(&mut self, id: &Arc<str>, change: impl FnOnce(&mut Member)) {
         let before = self.members.get(id).cloned();
         let mut after = match &before {
@@ -591,6 +602,7 @@ impl ConsumerGroup {
         }
     }
 
+    /// Replaces the topics that a regular expression has resolved to; `None` removes them.
     fn resolve(&mut self, regex: &Arc<str>, value: Option<&ConsumerGroupRegularExpressionValue>) {
         if let Some(before) = self.regexes.remove(regex) {
             for topic in &before.topics {

@@ -42,6 +42,7 @@ impl OffsetCommitter<'_> {
     /// admin client, a consumer that assigns its own partitions, or a producer that names no
     /// member.
     fn needs_no_member(&self, is_empty: bool) -> bool {
+        // Whether the sender claims to be a member of the group.
         let claims = self.generation != -1 || !self.member.is_empty() || self.instance.is_some();
         (self.generation < 0 && is_empty) || (self.is_transactional && !claims)
     }
@@ -59,7 +60,8 @@ pub(crate) enum OffsetExpiration {
 }
 
 impl OffsetExpiration {
-    /// Whether a committed offset has expired.
+    /// Whether a committed offset has expired. `keep_ms` is the retention time of the broker, which
+    /// applies unless the commit has its own.
     pub(crate) fn is_expired(self, value: &StoredOffset, now: Now, keep_ms: i64) -> bool {
         let since = match self {
             Self::Never => return false,
@@ -220,6 +222,7 @@ fn check_classic_commit(group: &ClassicGroup, from: OffsetCommitter<'_>) -> Resu
         // The commit comes from an admin client or from a consumer that assigns its own partitions.
         return Ok(());
     }
+    // Whether the sender claims to be a member of the group.
     let claims = from.generation >= 0 || !from.member.is_empty() || from.instance.is_some();
     if claims {
         group.check_member(from.member, from.instance)?;

@@ -14,15 +14,18 @@ use barnabas_base::text::shorten;
 use barnabas_state_machine::Now;
 
 const REBALANCES_OF_GROUP_MAX: usize = 20;
+/// The most late members that are listed for one rebalance.
 const LATE_MEMBERS_MAX: usize = 5;
 /// A member counts as late if a rebalance has waited this long for it. Shorter waits are just the
 /// time of a few requests.
 const LATE_AFTER: Duration = Duration::from_millis(500);
+/// Longer member ids and client ids are shortened in the history.
 const ID_BYTES_MAX: usize = 200;
 const CLIENT_REASON_BYTES_MAX: usize = 255;
 
 #[derive(Debug, Default)]
 pub(crate) struct History {
+    /// The unfinished rebalance of each group, by group id.
     current: BTreeMap<Arc<str>, CurrentRebalance>,
     /// The finished rebalances, each with the id of its group, oldest first.
     ended: VecDeque<(Arc<str>, ListedRebalance)>,
@@ -46,6 +49,7 @@ struct Wait {
 }
 
 impl History {
+    /// Starts the entry of a new rebalance of the group `id`.
     pub(crate) fn begin(&mut self, id: &Arc<str>, cause: &Cause, now: Now) {
         let client = cause.client.clone().unwrap_or_default();
         let client_reason = cause.client_reason.as_ref();

@@ -22,6 +22,8 @@ const TOPIC_BYTES: usize = 256;
 pub(crate) struct StoredOffset {
     pub(crate) offset: i64,
     pub(crate) leader_epoch: LeaderEpoch,
+    /// The leader epoch of the partition at the time of the commit, whereas `leader_epoch` is the
+    /// one that the client has sent.
     current_leader_epoch: LeaderEpoch,
     pub(crate) commit_timestamp: i64,
     pub(crate) topic_id: TopicId,
@@ -97,6 +99,7 @@ impl StoredOffset {
         self.topic_id != current && ![self.topic_id, current].contains(&TopicId::ZERO)
     }
 
+    /// The estimated memory of this offset.
     fn bytes(&self) -> usize {
         OFFSET_BYTES
             + self
@@ -110,7 +113,9 @@ impl StoredOffset {
 #[derive(Debug, Default)]
 pub(crate) struct Offsets {
     pub(crate) committed: OffsetsByGroup,
+    /// The pending offsets of each producer's open transaction.
     pub(crate) open: HashMap<ProducerId, OffsetsByGroup>,
+    /// The number of replayed commits, from which each gets its `order`.
     order: u64,
     /// The estimated memory of `committed`.
     pub(crate) bytes: usize,
@@ -323,6 +328,7 @@ fn remove_offset(map: &mut OffsetsByGroup, key: &OffsetCommitKey) -> usize {
     bytes
 }
 
+/// The estimated memory for one topic of a group, without its offsets.
 fn topic_bytes(key: &OffsetCommitKey) -> usize {
     TOPIC_BYTES + key.group.len() + key.topic.len()
 }

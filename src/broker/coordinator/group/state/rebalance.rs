@@ -41,8 +41,11 @@ pub(crate) struct Cause {
 #[derive(Debug)]
 pub(crate) struct Rebalance {
     pub(crate) since: Instant,
+    /// When the rebalance was last logged.
     pub(crate) logged_at: Instant,
     pub(crate) reason: Reason,
+    /// Some of the members that have joined during the rebalance. The next two fields are the same
+    /// for members that have left or were removed.
     pub(crate) joined: Examples,
     pub(crate) left: Examples,
     pub(crate) removed: Examples,
@@ -106,6 +109,7 @@ impl Cause {
 }
 
 impl Rebalance {
+    /// Counts the member of a cause as joined, left or removed, for the log.
     pub(crate) fn add(&mut self, cause: &Cause) {
         let Some(member) = &cause.member else {
             return;

@@ -78,12 +78,16 @@ impl ShareMember {
 pub(crate) struct ShareGroup {
     pub(crate) id: Arc<str>,
     pub(crate) epoch: i32,
+    /// The hash of the subscribed topics at the group epoch. Another hash raises the epoch.
     pub(crate) metadata_hash: i64,
+    /// The group epoch for which the target assignment was computed.
     pub(crate) target_epoch: i32,
     /// When the target assignment was computed, in milliseconds since 1970.
     pub(crate) assigned_at_ms: i64,
     pub(crate) members: BTreeMap<Arc<str>, Arc<ShareMember>>,
+    /// The target assignment of each member, by member id.
     pub(crate) targets: BTreeMap<Arc<str>, Arc<Assignment>>,
+    /// The partitions for which the share coordinator stores a state.
     pub(crate) partitions: Arc<StoredPartitions>,
     /// The number of members that are subscribed to each topic.
     subscribers: BTreeMap<Arc<str>, usize>,
@@ -181,6 +185,7 @@ impl ShareGroup {
         ]
     }
 
+    /// Returns a member for a change, and creates it if it is missing.
     fn member_mut(&mut self, id: &Arc<str>) -> &mut ShareMember {
         let member = self.members.entry(id.clone());
         Arc::make_mut(member.or_insert_with(|| Arc::new(ShareMember::new(id.clone()))))
@@ -216,6 +221,8 @@ impl ShareGroup {
 impl Replay for ShareGroup {
     fn replay(&mut self, record: &GroupRecord) {
         if !matches!(record, GroupRecord::ShareGroupCurrentMemberAssignment(..)) {
+            // The record may change what is subscribed, initialized or assigned, so the next
+            // heartbeat must check these again.
             self.activity.settled_version = None;
         }
         match record {

@@ -83,6 +83,7 @@ impl StoredPartitions {
         GroupRecord::ShareGroupStatePartitionMetadata(GroupKey { group }, Some(value))
     }
 
+    /// Marks partitions as initializing, and cancels a pending deletion of their topic.
     pub(crate) fn begin_initializing(
         &mut self,
         topic: TopicId,

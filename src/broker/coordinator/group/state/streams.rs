@@ -25,9 +25,11 @@ pub(crate) struct StreamsGroup {
     pub(crate) id: Arc<str>,
     /// The group epoch, and what it was computed from.
     pub(crate) metadata: StreamsGroupMetadataValue,
+    /// The epoch and the time of the target assignment.
     pub(crate) target: StreamsGroupTargetAssignmentMetadataValue,
     pub(crate) topology: Option<Arc<StoredTopology>>,
     pub(crate) members: BTreeMap<Arc<str>, Arc<StreamsMember>>,
+    /// The target assignment of each member, by member id.
     pub(crate) targets: BTreeMap<Arc<str>, Arc<Tasks>>,
     pub(crate) transient: Transient,
 }
@@ -169,6 +171,7 @@ impl StreamsGroup {
         ]
     }
 
+    /// Returns a member for a change, and creates it if it is missing.
     fn member_mut(&mut self, id: &Arc<str>) -> &mut StreamsMember {
         let member = self.members.entry(id.clone());
         Arc::make_mut(member.or_insert_with(|| Arc::new(StreamsMember::new(id.clone()))))

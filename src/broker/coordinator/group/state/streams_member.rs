@@ -41,6 +41,7 @@ pub(crate) struct CurrentAssignment {
     pub(crate) previous_epoch: i32,
     pub(crate) state: MemberState,
     pub(crate) assigned: Tasks,
+    /// The tasks that the member must still give up.
     pub(crate) revoking: Tasks,
     /// The member epoch at which each active task of both sets was assigned.
     pub(crate) assignment_epochs: ByTask<i32>,
@@ -161,6 +162,8 @@ impl CurrentAssignment {
         GroupRecord::StreamsGroupCurrentMemberAssignment(member_key(group, member), Some(value))
     }
 
+    /// Converts active tasks to the format of records, each with the epoch at which it was
+    /// assigned.
     fn list_with_epochs(&self, tasks: &TaskSet) -> Vec<CurrentTaskIds> {
         let mut list = to_list(tasks);
         for tasks in &mut list {

@@ -140,6 +140,7 @@ impl Tasks {
         self.by_role(other, TaskSet::difference)
     }
 
+    /// Combines the active, the standby and the warm-up tasks of both, each role separately.
     fn by_role(&self, other: &Self, combine: fn(&TaskSet, &TaskSet) -> TaskSet) -> Self {
         Self {
             active: combine(&self.active, &other.active),

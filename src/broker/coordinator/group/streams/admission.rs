@@ -21,7 +21,8 @@ pub(super) struct Admitted {
     pub(super) replaced: Option<Arc<str>>,
 }
 
-/// Admits the sender of a heartbeat that joins or stays.
+/// Admits the sender of a heartbeat that joins or stays. `owned` are the tasks that it reports, if
+/// any, and `size_max` is the most members that the group may have.
 pub(super) fn admit(
     draft: &mut GroupDraft<'_>,
     req: &StreamsGroupHeartbeatRequest,

@@ -45,6 +45,8 @@ pub(super) fn assign(
     let mut assigned = vec![Tasks::default(); members.len()];
     let mut rest = &tasks[..];
     for (id, subtopology) in subtopologies {
+        // The partitions of this subtopology by member and by whether the task is active, which it
+        // is for the first owner.
         let mut partitions: BTreeMap<(usize, bool), Vec<i32>> = BTreeMap::new();
         let own = rest.split_off(..subtopology.tasks.unsigned_abs() as usize);
         for task in own.unwrap_or_default() {
@@ -69,6 +71,7 @@ pub(super) fn assign(
 struct Task {
     partition: i32,
     is_stateful: bool,
+    /// The member that had the active task before.
     former_active: Option<usize>,
     /// The members with a standby task, then those with state on their disk; the most state first.
     former_copies: Vec<FormerCopy>,
@@ -100,6 +103,7 @@ fn list_tasks(
         }));
         ranges.insert(&**id, first..tasks.len());
     }
+    // A place is the index of a task in `tasks`. Tasks that the topology lacks have none.
     let place = |range: &std::ops::Range<usize>, partition: i32| {
         range.clone().nth(usize::try_from(partition).ok()?)
     };
@@ -115,6 +119,7 @@ fn list_tasks(
             tasks[at].former_active = Some(member);
         }
         let standbys = places(&spec.previous.standby).into_iter();
+        // For each task of which the member has a copy: whether that is a standby, and its offset.
         let mut copies: BTreeMap<_, _> = standbys.map(|at| (at, (true, 0))).collect();
         for (id, offsets) in spec.offsets.into_iter().flatten() {
             let range = ranges.get(&**id);
@@ -139,6 +144,8 @@ fn list_tasks(
     tasks
 }
 
+/// Gives each task its active owner, with one pass for each choice in the table above.
+/// `by_partition` has the indexes of the tasks in the order in which they are visited.
 fn assign_active(tasks: &mut [Task], by_partition: &[usize], loads: &mut Loads) {
     for at in by_partition {
         let former = tasks[*at].former_active;
@@ -161,6 +168,8 @@ fn assign_active(tasks: &mut [Task], by_partition: &[usize], loads: &mut Loads) 
     }
 }
 
+/// Gives each stateful task up to `replicas` standby owners: first members that already have its
+/// state, and then the least loaded ones.
 fn assign_standby(tasks: &mut [Task], by_partition: &[usize], loads: &mut Loads, replicas: usize) {
     let lacks_copy = |task: &Task| task.is_stateful && task.owners.len() <= replicas;
     for at in by_partition.iter().rev() {
@@ -187,12 +196,16 @@ fn assign_standby(tasks: &mut [Task], by_partition: &[usize], loads: &mut Loads,
 
 /// The numbers of tasks that members and processes have got so far.
 struct Loads {
+    /// The number of tasks of each member.
     counts: Vec<usize>,
+    /// The index in `processes` of each member's process.
     process_of: Vec<usize>,
     processes: Vec<Process>,
     /// The load and the index of each process, least loaded first.
     by_load: BTreeSet<(Load, usize)>,
+    /// The quota for active tasks.
     active: Quota,
+    /// The quota for active and standby tasks together.
     total: Quota,
 }
 
@@ -244,6 +257,7 @@ impl Loads {
         }
     }
 
+    /// Makes a member the next owner of a task, and updates the loads and the quotas.
     fn add(&mut self, task: &mut Task, member: usize) {
         let process = self.process_of[member];
         let count = self.counts[member] + 1;
@@ -267,6 +281,7 @@ impl Loads {
         task.owners.push(member);
     }
 
+    /// Whether a member of this process already owns the task in any role.
     fn has(&self, process: usize, task: &Task) -> bool {
         task.owners.iter().any(|it| self.process_of[*it] == process)
     }

@@ -9,6 +9,9 @@
 //! 5. move the member towards its target assignment.
 //!
 //! The functions here have no side effects. `members` applies their results.
+//!
+//! A *draft* is the group with the records of this request applied to it. To *configure* a topology
+//! is to derive its numbers of tasks and partitions from the topics of the cluster.
 
 use std::sync::Arc;
 
@@ -63,6 +66,7 @@ pub(super) struct TransientChanges {
     pub(super) task_offsets: Option<TaskOffsets>,
     /// The state of the member if its assignment has changed.
     pub(super) new_state: Option<MemberState>,
+    /// The id that a static member had before it returned.
     pub(super) replaced: Option<Arc<str>>,
 }
 
@@ -115,6 +119,8 @@ pub(super) fn heartbeat(
     let current = next.as_ref().unwrap_or(&member.current);
     let has_new_tasks = current.assigned != member.current.assigned;
     let endpoint = member.metadata.endpoint.as_ref();
+    // Whether the partitions behind an endpoint change. The endpoint epoch then rises, so that all
+    // members get the new list.
     let moves_partitions = endpoint != before.and_then(|it| it.metadata.endpoint.as_ref())
         || (has_new_tasks && endpoint.is_some());
     let endpoint_epoch = group
@@ -170,6 +176,7 @@ pub(super) fn heartbeat(
     })
 }
 
+/// The tasks that a member reports as its own; `None` if the heartbeat leaves them out.
 fn owned_tasks(req: &StreamsGroupHeartbeatRequest) -> Option<Tasks> {
     Some(Tasks {
         active: TaskSet::from_list(req.active_tasks.as_ref()?),
@@ -268,6 +275,7 @@ pub(super) fn configure(
     })
 }
 
+/// Refuses a heartbeat that reports a task which the topology does not have.
 fn check_owned_tasks(
     req: &StreamsGroupHeartbeatRequest,
     topology: &ConfiguredTopology,
@@ -406,7 +414,8 @@ pub(super) fn assign_targets(
     draft.write(draft.group.target_epoch_record(now.wall_ms));
 }
 
-/// All statuses of a response, in Kafka's order.
+/// All statuses of a response, in Kafka's order. `of_group` has those that apply to all members: a
+/// delay of the assignment, and a problem with the topics.
 fn statuses(
     group: &StreamsGroup,
     member: &StreamsMember,

@@ -187,6 +187,8 @@ impl GroupMachine {
         }
     }
 
+    /// Handles a heartbeat with which a member leaves. A static member that leaves temporarily
+    /// stays in the group and keeps its tasks.
     fn leave_streams_group(
         &mut self,
         ctx: &mut EventContext,

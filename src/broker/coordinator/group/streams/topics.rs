@@ -94,6 +94,7 @@ fn try_configure(
 }
 
 impl<'a> Counts<'a> {
+    /// The number of partitions of a topic, if it exists.
     fn existing(&self, topic: &str) -> Option<i32> {
         let topic = self.image.topics.topic_by_name(topic)?;
         Some(topic.partitions.len().try_into().unwrap_or(i32::MAX))
@@ -133,6 +134,8 @@ impl<'a> Counts<'a> {
             for sink in &all[index].repartition_sink_topics {
                 self.decided.entry(sink).or_insert(count);
                 let waiting = readers.remove(&**sink).into_iter().flatten();
+                // Kafka's loop reaches a later subtopology in the same pass, and any other in the
+                // next one.
                 queue.extend(waiting.map(|it| (pass + usize::from(it <= index), it)));
             }
         }
@@ -150,6 +153,7 @@ impl<'a> Counts<'a> {
         )))
     }
 
+    /// The largest partition count among those inputs of a subtopology whose count is known.
     fn largest_known_input(&self, subtopology: &Subtopology) -> Option<i32> {
         let repartitioned = subtopology.repartition_source_topics.iter();
         let known = repartitioned.filter_map(|it| self.decided.get(&*it.name).copied());
@@ -157,6 +161,8 @@ impl<'a> Counts<'a> {
         known.chain(sources.map(|it| self.of(it))).max()
     }
 
+    /// Gives the topics of each copartition group the same partition count. A repartition topic is
+    /// *fixed* if the application has chosen its count.
     fn enforce_copartitioning(&mut self, all: &'a [Subtopology]) -> Result<(), Failure> {
         let mut is_fixed: BTreeMap<&str, bool> = BTreeMap::new();
         for topic in all.iter().flat_map(|it| &it.repartition_source_topics) {
@@ -192,6 +198,8 @@ impl<'a> Counts<'a> {
             .map(|topic| (topic, self.of(topic)))
             .partition(|(topic, _)| is_fixed.contains_key(topic));
         let source_counts = sources.values().copied().collect();
+        // `binding` are the counts that the repartition topics must follow, so there may be only
+        // one. `shown` are the topics that the error message lists otherwise.
         let (binding, shown) = match (sources.is_empty(), repartitioned.is_empty()) {
             (true, true) => return Ok(()),
             (true, false) => (fixed_counts, &repartitioned),
@@ -218,6 +226,8 @@ impl<'a> Counts<'a> {
         Ok(())
     }
 
+    /// Decides the number of tasks of a subtopology, which is also the partition count of its
+    /// changelogs.
     fn decide_tasks(&mut self, part: &'a Subtopology) -> Result<ConfiguredSubtopology, Failure> {
         let Some(tasks) = part.input_topics().map(|it| self.of(it)).max() else {
             let id = &part.subtopology_id;
@@ -275,6 +285,7 @@ fn check_size(configured: &ConfiguredTopology, counts: &Counts<'_>) -> Result<()
     }
 }
 
+/// The items at these indexes. Indexes out of range are skipped.
 fn pick<'a, T>(items: &'a [T], indexes: &'a [i16]) -> impl Iterator<Item = &'a T> {
     let indexes = indexes.iter();
     indexes.filter_map(|index| items.get(usize::try_from(*index).ok()?))

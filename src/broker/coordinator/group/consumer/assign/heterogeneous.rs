@@ -14,6 +14,7 @@ use barnabas_base::TopicId;
 
 use crate::group::modern::assignment::{Assignment, GroupSpec};
 
+/// The most passes over all topics in which partitions are moved.
 const MAX_ROUNDS: usize = 16;
 
 /// Assigns partitions to the subscribers of their topics.
@@ -83,6 +84,7 @@ impl<'a> Builder<'a> {
         topic.expect("every subscribed topic has an entry")
     }
 
+    /// Lets each member keep its previous partitions of the topics that it is still subscribed to.
     fn keep_current_partitions(&mut self) {
         for (index, member) in self.group.members.iter().enumerate() {
             let mut kept = Arc::clone(&member.previous_assignment);
@@ -118,10 +120,14 @@ impl<'a> Builder<'a> {
         }
     }
 
+    /// Balances the topics that have several subscribers in turn, until a whole round moves
+    /// nothing.
     fn balance_topics(&mut self) {
         let shared = self.topics.iter();
         let shared = shared.filter(|(_, topic)| topic.subscribers.len() >= 2);
         let topics = self.sorted(shared.map(|(id, _)| *id));
+        // The position of the last topic in which a partition has moved, or else of the first
+        // topic. When the loop reaches it again, a whole round has moved nothing.
         let mut last_moved = None;
         for _ in 0..MAX_ROUNDS {
             for (at, id) in topics.iter().enumerate() {
@@ -167,6 +173,7 @@ impl<'a> Builder<'a> {
         moved
     }
 
+    /// Gives a partition to the member with this index, and takes it from its owner if it has one.
     fn move_partition(&mut self, id: TopicId, partition: usize, member: usize) {
         let before = self.topic_mut(id).owners[partition].replace(member);
         let partition = i32::try_from(partition).expect("partition indexes are int32");
@@ -200,12 +207,20 @@ fn partition_index(partition: i32) -> usize {
 ///           [ ...-> ] . . [ <-... ] x x
 /// ```
 struct RankedMembers {
+    /// The indexes of the subscribers. The methods get the current number of partitions of each
+    /// member as `sizes`, by the same index.
     members: Vec<usize>,
+    /// The left range is `members[..least_end]`.
     least_end: usize,
+    /// The number of partitions that the members of the left range reach with their next one.
     least_level: usize,
+    /// The position of the next member that receives a partition.
     least_next: usize,
+    /// The right range is `members[most_start..most_end]`.
     most_start: usize,
     most_end: usize,
+    /// One more than the number of partitions that the members of the right range have before they
+    /// give one away.
     most_level: usize,
     /// The index after the next member that gives a partition away.
     most_next: usize,
@@ -241,6 +256,7 @@ impl RankedMembers {
         sizes[most] - sizes[least]
     }
 
+    /// Whether the two levels have met, so that a further move would not improve the balance.
     fn is_balanced(&self) -> bool {
         self.most_level <= self.least_level + 1
     }
@@ -272,11 +288,14 @@ impl RankedMembers {
             if let Some(partition) = movable.get_mut(&self.members[at]).and_then(Vec::pop) {
                 return Some(partition);
             }
+            // This member has no partition of the topic to give, so it leaves the right range.
             self.members.swap(at, self.most_end - 1);
             self.most_end -= 1;
         }
     }
 
+    /// Returns the position in `members` of the next member that should give a partition away.
+    /// After each pass over the right range, the level is lowered and the range grows.
     fn next_most_loaded(&mut self, sizes: &[usize]) -> Option<usize> {
         if self.most_next <= self.most_start {
             if self.most_end <= self.most_start && self.most_start > 0 {

@@ -39,6 +39,7 @@ fn member_order(member: &MemberSpec) -> (bool, &str) {
 
 /// The ranges into which a topic is split.
 struct TopicRanges {
+    /// The first partition of the next range.
     next: i32,
     range_length: i32,
     /// The number of remaining ranges that are one partition longer.

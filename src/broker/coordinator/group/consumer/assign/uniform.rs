@@ -30,6 +30,7 @@ pub(super) fn assign(group: &GroupSpec) -> Vec<Arc<Assignment>> {
 struct Builder<'a> {
     group: &'a GroupSpec,
     topics: &'a BTreeSet<TopicId>,
+    /// The partitions that have no owner.
     free: Vec<(TopicId, i32)>,
     members_below_quota: Vec<BelowQuota>,
     assignments: Vec<Arc<Assignment>>,
