@@ -1,5 +1,7 @@
 //! What the backup needs of tiered storage. Its cuts name remote segments instead of copying them,
 //! so the objects of a segment stay for as long as a cut may name it.
+//!
+//! A *cut* is one point in time to which the backup can restore the cluster.
 
 use std::ops::Range;
 use std::sync::Arc;

@@ -4,6 +4,9 @@
 //! One budget bounds their bytes and their number. Half of it is divided among the positions of the
 //! readers, so that none evicts what another has not finished, and half is for reading ahead. The
 //! files are never synced, so a start deletes them all.
+//!
+//! A *job* is a background task that brings one offset into the cache. A *portion* is the part of a
+//! chunk that a reader gets while there is no room for a whole chunk for each reader.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::ops::Range;
@@ -55,6 +58,7 @@ pub(crate) struct Download {
     pub(crate) aborted: Vec<AbortedTxn>,
 }
 
+/// The cache entry that contains a requested offset.
 pub(crate) struct Hit {
     pub(crate) excerpt: Option<Arc<Excerpt>>,
     pub(crate) end_offset: i64,
@@ -62,12 +66,14 @@ pub(crate) struct Hit {
     pub(crate) first_read: Option<Reason>,
 }
 
+/// One cached download.
 struct Entry {
     start_offset: i64,
     last_epoch: Option<LeaderEpoch>,
     excerpt: Option<Arc<Excerpt>>,
     bytes: u64,
     used: Instant,
+    /// Why it was downloaded, until a sequential read first uses it.
     unread: Option<Reason>,
     /// Whether its last reader has gone on to the following records, or was a search.
     is_finished: bool,
@@ -137,6 +143,8 @@ impl Drop for Claim<'_> {
 }
 
 impl State {
+    /// The entry that contains `offset`, with its end offset. An entry is ignored if the log now
+    /// has another leader epoch at its last offset, since the log no longer has those records.
     fn find(
         &mut self,
         key: PartitionKey,
@@ -185,6 +193,8 @@ impl State {
         self.entries.values().map(|it| it.bytes).sum()
     }
 
+    /// Evicts entries until at most `limit` bytes remain: first those that no reader needs, and
+    /// within each group the least recently used.
     fn shrink_to(&mut self, limit: u64) {
         let mut bytes = self.bytes();
         let now = clock::now();
@@ -211,6 +221,7 @@ impl Cache {
         let _ = tasks::spawn_blocking(remove).await;
     }
 
+    /// Looks up an offset, and records the use for eviction and for the count of readers.
     pub(crate) fn read(
         &self,
         key: PartitionKey,
@@ -247,8 +258,8 @@ impl Cache {
         self.0.lock().evict_if(contains);
     }
 
-    /// Registers a job for an offset. Fails if one runs or has just failed, or if `jobs_max` do
-    /// run.
+    /// Registers a job for an offset. Fails if a job for that offset is running or has just failed,
+    /// or if `jobs_max` jobs are running.
     pub(crate) fn begin(
         &self,
         key: PartitionKey,
@@ -279,6 +290,7 @@ impl Cache {
             .map(|it| it.fault)
     }
 
+    /// Unregisters the job for an offset, stores its failure if any, and forgets old failures.
     pub(crate) fn end(&self, key: PartitionKey, offset: i64, failure: Option<RemoteFault>) {
         let mut state = self.0.lock();
         let now = clock::now();
@@ -354,8 +366,8 @@ impl Cache {
         unread + coming <= state.half_of_budget(limit)
     }
 
-    /// Writes a download to the directory with the most free space. It stays even if it exceeds the
-    /// budget by itself, or its records could never be read.
+    /// Writes a download to the directory with the most free space. It is kept even if it alone
+    /// exceeds the budget, because its records could otherwise never be read.
     pub(crate) async fn insert(
         &self,
         key: PartitionKey,

@@ -4,6 +4,9 @@
 //! Such a leader is *held*: it serves no clients until this is decided, so that no offset is used
 //! twice. A log is continued only if it has no records of a later epoch than the remote ones.
 //! Otherwise it has replaced them, and their segments stay hidden until they expire.
+//!
+//! A *rebuild* is the creation of a new metadata quorum after the old one was lost. The *history*
+//! of a remote segment has the log start offset, leader epochs and producer state at its end.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -37,6 +40,7 @@ const RETRY_DELAY_MAX: Duration = Duration::from_secs(1);
 const WAIT_FOR_LIST: Duration = Duration::from_secs(10);
 const SEARCHES_AT_ONCE: usize = 8;
 
+/// Where the log of a leader ends, for the comparison with its remote segments.
 #[derive(Clone, Copy)]
 struct LogEnd {
     offset: i64,
@@ -78,6 +82,7 @@ impl LogEnd {
     }
 }
 
+/// Whether a finished remote segment ends after the end of the local log.
 fn reaches_beyond(listed: &PartitionSegments, partition: &Partition) -> bool {
     let end = partition.reader().log_end_offset();
     listed.finished.values().any(|it| it.offsets.end > end)
@@ -153,6 +158,7 @@ impl TieredStorage {
         Err(Fault::Obsolete)
     }
 
+    /// Runs for ever, and starts `continue_or_release` for each leader that becomes held.
     pub(crate) async fn continue_held_logs(&self) {
         let searches = Semaphore::new(SEARCHES_AT_ONCE);
         let mut running = FuturesUnordered::new();
@@ -168,6 +174,8 @@ impl TieredStorage {
         }
     }
 
+    /// Continues the log after newer remote records if there are any, and then lets the leader
+    /// serve clients. `searches` limits how many leaders search the store at once.
     async fn continue_or_release(&self, partition: Arc<Partition>, searches: &Semaphore) {
         let Some(epoch) = partition.held_epoch() else {
             return;
@@ -225,6 +233,7 @@ impl TieredStorage {
         }
     }
 
+    /// Succeeds once `__remote_log_metadata` was read, or at once if this leader does not need it.
     async fn read_list_if_needed(
         &self,
         partition: &Arc<Partition>,
@@ -277,6 +286,8 @@ impl TieredStorage {
         Ok(end.last_epoch.is_some_and(|it| !epoch.is_rebuilt_since(it)))
     }
 
+    /// Replaces the local log by an empty one that starts at the end of the best readable candidate
+    /// segment. Does nothing if no remote segment is newer than the log.
     async fn continue_log(
         &self,
         partition: &Arc<Partition>,
@@ -339,8 +350,9 @@ impl TieredStorage {
         Err(failure)
     }
 
-    /// Ends the transactions that are open since the remote part. They had all ended before its
-    /// upload, and its last segment has the outcome, but their markers are lost.
+    /// Appends markers for the open transactions that began in the remote part. They had all ended
+    /// before the upload, but their markers were lost with the local records. The last remote
+    /// segment shows which of them were aborted.
     async fn end_lost_transactions(
         &self,
         partition: &Arc<Partition>,

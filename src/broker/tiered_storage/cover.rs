@@ -30,6 +30,7 @@ pub(crate) struct Cover {
 }
 
 impl Cover {
+    /// Chooses the pieces from `log_start` on. Each segment comes with whether it is damaged.
     pub(crate) fn new<'a>(
         segments: impl Iterator<Item = (&'a Arc<RemoteSegment>, bool)>,
         epochs: Arc<LeaderEpochs>,

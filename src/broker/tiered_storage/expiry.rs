@@ -1,6 +1,9 @@
 //! The leader applies the retention of the whole log. It then records the deletion of the remote
 //! segments below the log start offset, and of expired ones whose records the log has replaced.
 //! This needs no request to the store: `removal` deletes the objects.
+//!
+//! A *hidden* segment has records that the log has replaced, as after an unclean election. The
+//! *cover* of a log maps each of its offsets to the remote segment that has it.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -60,6 +63,8 @@ impl TieredStorage {
         expired.and(self.release_segments(partition, epoch, freshness).await)
     }
 
+    /// Raises the log start offset past the local and remote segments that exceed `retention.ms` or
+    /// `retention.bytes`.
     async fn raise_log_start(
         &self,
         partition: &Arc<Partition>,
@@ -139,6 +144,8 @@ impl TieredStorage {
         Ok(())
     }
 
+    /// Records `DELETE_STARTED` for the expired remote segments that no in-sync replica needs, and
+    /// updates the metrics of the partition.
     async fn release_segments(
         &self,
         partition: &Arc<Partition>,

@@ -8,6 +8,7 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 /// Admits jobs in the order of their arrival.
 pub(crate) struct Slots {
     permits: Arc<Semaphore>,
+    /// The number of permits that exist, whether free or in use.
     count: Mutex<usize>,
 }
 
@@ -31,6 +32,7 @@ impl Slots {
             let permit = self.permits.clone().acquire_owned().await;
             let permit = permit.expect("the semaphore is never closed");
             let mut count = self.count.lock();
+            // After the limit was lowered, surplus permits are destroyed as they become free.
             if *count <= limit {
                 return permit;
             }

@@ -1,5 +1,7 @@
 //! Each replica deletes the local segments that are past the local retention, once it has verified
 //! their copies in the store.
+//!
+//! The *cover* of a log maps each of its offsets to the remote segment that has it.
 
 use std::sync::Arc;
 

@@ -241,8 +241,8 @@ impl Objects {
         Err(damaged(key, "it is too short"))
     }
 
-    /// Explains a failed read. If the store hangs, this must not delay the report of that much
-    /// more.
+    /// Whether the object has fewer than `bytes` bytes, which would explain a failed read. The
+    /// timeout is short, so that a store that hangs hardly delays the report of that failure.
     pub async fn is_shorter(&self, key: &str, bytes: u64) -> bool {
         let size = clock::timeout(Duration::from_secs(5), self.head(key)).await;
         matches!(size, Ok(Ok((size, _))) if size < bytes)
@@ -253,6 +253,7 @@ impl Objects {
     }
 
     pub async fn delete(&self, keys: Vec<String>) -> Result<(), Fault> {
+        // S3 deletes at most 1,000 objects in one request.
         for keys in keys.chunks(1000) {
             in_time(&keys[0], self.0.delete(keys.to_vec())).await?;
         }

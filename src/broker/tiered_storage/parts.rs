@@ -10,8 +10,8 @@ use tokio::sync::OwnedSemaphorePermit;
 #[derive(Default)]
 pub(crate) struct PartBuffers(Mutex<Weak<Spares>>);
 
-/// The buffers of parts that were sent. With those in use, they never exceed the permits at their
-/// peak.
+/// The buffers of parts that were sent. Together with the buffers in use, there are never more of
+/// them than the largest number of parts that were permitted at once.
 #[derive(Default)]
 pub(crate) struct Spares(Mutex<Vec<Vec<u8>>>);
 

@@ -1,4 +1,7 @@
 //! Decides which segments are copied, which leave the disk, and where the log starts.
+//!
+//! `local` is always the list of local segments, oldest first, ending with the active one. The
+//! *cover* maps each offset of the log to the remote segment that has it.
 
 use std::ops::Range;
 
@@ -45,6 +48,8 @@ pub(crate) fn waited_below(local: &[LocalSegment], tiering: Tiering, now_ms: i64
     waited.last().map_or(0, |it| it.stats.next_offset)
 }
 
+/// Whether a closed segment has reached `remote.copy.lag.ms` or `remote.copy.lag.bytes`.
+/// `bytes_behind` is the size of all newer segments. A negative lag is never reached.
 fn has_waited(tiering: Tiering, age_ms: i64, bytes_behind: u64) -> bool {
     (0..=age_ms.max(0)).contains(&tiering.copy_lag_ms)
         || u64::try_from(tiering.copy_lag_bytes).is_ok_and(|lag| bytes_behind >= lag)
@@ -107,6 +112,7 @@ fn stats_of(piece: &Piece, local_start: i64, aged: impl Fn(i64, i64) -> i64) -> 
     }
 }
 
+/// The end offset of the segments that retention deletes, and the reason for the last of them.
 fn expiry_of(
     segments: &[SegmentStats],
     limits: RetentionLimits,

@@ -1,7 +1,7 @@
-//! Makes sure that the metadata of this broker is current. The broker, and the controller with it,
-//! may just have been frozen for any time, so the controller's word is not enough: it may have been
-//! replaced without having noticed. It counts only once a majority of the voters has fetched from
-//! it after the question.
+//! Makes sure that the metadata of this broker is current. The broker and the controller may just
+//! have been frozen for any time, and the controller may have been replaced without noticing. So
+//! its high watermark counts only once a majority of the voters has fetched from it after the
+//! request.
 
 use std::time::Duration;
 
@@ -94,6 +94,7 @@ fn time_of(state: &PartitionData) -> Option<i64> {
     leader.map(|it| it.last_fetch_timestamp)
 }
 
+/// Whether a majority of the voters has fetched from the controller after this time.
 fn is_followed_since(state: &PartitionData, since_ms: i64) -> bool {
     let voters = &state.current_voters;
     let following = voters

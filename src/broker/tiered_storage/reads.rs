@@ -4,6 +4,9 @@
 //!
 //! The first read of a chunk starts the downloads of the next ones. With more readers than the
 //! cache has chunks for, each gets a portion of a chunk at a time, and nothing is read ahead.
+//!
+//! A *chunk* is a run of batches, about 4 MiB, with a checksum of its own. The *cover* of a log is
+//! a list of *pieces*, each a range of offsets that is read from one remote segment.
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -29,7 +32,7 @@ use barnabas_protocol::records::any_batch::AnyBatches;
 use barnabas_replica::partition::Partition;
 use barnabas_replica::remote_tier::{Access, Cached, RemoteFault, RemoteSummary, RemoteTier};
 
-/// How far a consumer that goes on reading is ahead of its position, in chunks and in bytes.
+/// How far downloads run ahead of a consumer that keeps reading, in chunks and in bytes.
 const AHEAD_CHUNKS: usize = 16;
 const AHEAD_BYTES: u64 = 64 << 20;
 /// The same after its first chunk, since it may want only a few records.
@@ -202,6 +205,8 @@ impl TieredStorage {
         }
     }
 
+    /// Starts a background job that downloads `offset`, and wakes the waiting fetches afterwards.
+    /// Fails if the cache refuses another job, of which `jobs_max` may run.
     fn begin_download(
         self: &Arc<Self>,
         partition: &Arc<Partition>,
@@ -279,6 +284,8 @@ impl TieredStorage {
         Ok(indexes)
     }
 
+    /// Passes `read` through. If its object is missing or damaged, marks the segment as damaged, so
+    /// that covers prefer other copies.
     fn avoid_if_lost<T>(
         &self,
         partition: &Partition,
@@ -330,6 +337,7 @@ impl TieredStorage {
             (chunk, extent)
         };
         let Extent { offsets, bytes } = &extent;
+        // `usize::MAX` stands for the range after the last chunk, which has no records.
         let Some(_claim) = self.cache.claim(segment.id, chunk.unwrap_or(usize::MAX)) else {
             return Ok(false);
         };
@@ -469,6 +477,8 @@ impl TieredStorage {
         self.indexes_of(partition, next).await.ok().map(drop)
     }
 
+    /// Starts the downloads of the chunks from the offset `from` on. `reason` is why the chunk that
+    /// was just read had been downloaded, which shows whether the consumer keeps reading.
     fn read_ahead(self: &Arc<Self>, partition: &Arc<Partition>, from: i64, reason: Reason) {
         let Some(cover) = self.known_cover(partition.key()) else {
             return;
@@ -541,8 +551,8 @@ fn chunks_from(
     })
 }
 
-/// Keeps of the portion with `offset` what belongs to its piece. Without records from that offset
-/// on, the result is the gap up to the end of the piece.
+/// Cuts the portion that contains `offset` down to the offsets of its piece. If no records remain
+/// from `offset` on, the result is an empty download that reaches to the end of the piece.
 fn cut_to_piece(
     cover: &Cover,
     piece: &Piece,

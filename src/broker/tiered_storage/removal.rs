@@ -107,6 +107,7 @@ fn is_abandoned(copy: &RemoteSegment, key: PartitionKey, metadata: &PublishedIma
         || (is_old && !(leads && is_tiered_in(image, key)))
 }
 
+/// Whether a partition has segments to delete, or unfinished copies to give up.
 fn has_duties(
     segments: &PartitionSegments,
     metadata: &PublishedImage,
@@ -181,6 +182,7 @@ impl TieredStorage {
         listed.with_partition(key, PartitionSegments::clone)
     }
 
+    /// Gives up the abandoned copies of one partition, and deletes the objects that are due.
     async fn remove_objects_of(&self, segments: &PartitionSegments) -> Result<(), Fault> {
         let name = &segments.partition;
         let key = segments.partition.key();

@@ -3,6 +3,8 @@
 //! The follower continues at the end of a remote segment, with the leader epochs and the producers
 //! that the segment has. The segment must agree with the log of the leader, and reach its local
 //! part.
+//!
+//! These leader epochs and producers are the *history* of the segment.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -28,6 +30,7 @@ use barnabas_log::remote_part::History;
 use barnabas_os::clock;
 use barnabas_replica::partition::Partition;
 
+/// The special timestamps of ListOffsets for the first local and the last tiered offset.
 const EARLIEST_LOCAL: i64 = -4;
 const LATEST_TIERED: i64 = -5;
 const RETRY_DELAY: Duration = Duration::from_millis(500);
@@ -68,6 +71,8 @@ fn advance_search(view: &mut View, epoch: LeaderEpoch) -> Progress {
 }
 
 impl TieredStorage {
+    /// Returns the history once a search has found it. Until then returns `None`, and starts a
+    /// search in the background if none is running.
     pub(crate) fn take_resume_point(
         self: Arc<Self>,
         partition: &Arc<Partition>,
@@ -105,6 +110,7 @@ impl TieredStorage {
         });
     }
 
+    /// Finds the remote segment after which this follower can continue, and returns its history.
     async fn find_history(
         &self,
         partition: &Partition,
@@ -213,6 +219,7 @@ impl TieredStorage {
         Ok(end >= Some(segment.offsets.end))
     }
 
+    /// The end offset of `epoch` in the leader's log, or `None` if that log lacks the epoch.
     async fn end_of_epoch(&self, leader: Leader<'_>, epoch: i32) -> Result<Option<i64>, Fault> {
         let name = &leader.partition.name;
         let partition = OffsetForLeaderPartition::default()

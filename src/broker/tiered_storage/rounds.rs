@@ -121,7 +121,8 @@ impl TieredStorage {
         }
     }
 
-    /// The reserves exist before any topic is tiered, since a full disk is a reason to tier one.
+    /// Refills the reserved space of the log directories in each round. This happens before any
+    /// topic is tiered, since a full disk is a reason to tier one.
     async fn keep_reserves(&self, round: &Notify) {
         while allocation::is_useful() {
             round.notified().await;
@@ -130,6 +131,8 @@ impl TieredStorage {
         }
     }
 
+    /// Starts the jobs of each round, except those that still run from an earlier one. `signals`
+    /// are notified at each round. Without any work, the rounds pause until the metadata changes.
     async fn run_rounds(self: &Arc<Self>, signals: &[&Notify]) {
         let interval = self.round_interval();
         let mut running = FuturesUnordered::new();
@@ -169,6 +172,7 @@ impl TieredStorage {
         }
     }
 
+    /// The jobs for the partitions of this broker, by whether each is tiered and led here.
     fn jobs(&self) -> Vec<(Kind, Arc<Partition>)> {
         let list = self.list.topic().map(|(id, _)| id);
         let mut jobs = Vec::new();

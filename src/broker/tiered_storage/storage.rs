@@ -1,4 +1,7 @@
 //! The state that all jobs of tiered storage on one broker share.
+//!
+//! The *cover* of a log maps each of its offsets to the remote segment that has it. The `list` is
+//! the topic `__remote_log_metadata`, and a *round* is one periodic start of all jobs.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Display;
@@ -54,9 +57,9 @@ const LOG_INTERVAL: Duration = Duration::from_secs(60);
 /// The least time for which a segment counts as damaged. Its objects may have been restored by
 /// then.
 const DAMAGE_MEMORY: Duration = Duration::from_secs(60);
-/// The parts of segments that all uploads and checks of any broker may have in memory together.
+/// The lowest limit on the parts of segments that uploads and checks have in memory together.
 const TRANSFER_BUFFERS_MIN: i32 = 5;
-/// More parts than that take at most one in so many bytes of the memory of the node.
+/// A higher limit lets these parts take at most the memory of the node divided by this number.
 const TRANSFER_MEMORY_DIVISOR: usize = 10;
 
 /// What tiered storage needs of its broker.
@@ -100,9 +103,11 @@ pub struct TieredStorage {
     pub(crate) cache: Cache,
     /// The jobs that requests and fetchers wait for. They have a thread of their own.
     pub(crate) reads: mpsc::UnboundedSender<Job>,
+    /// The receiving end of `reads`, until `start` passes it to that thread.
     pub(crate) waiting_reads: Mutex<Option<mpsc::UnboundedReceiver<Job>>>,
     pub(crate) downloads: Slots,
     pub(crate) uploads: Slots,
+    /// Limits the parts of segments that uploads and checks have in memory.
     transfer_buffers: Slots,
     pub(crate) part_buffers: PartBuffers,
     pub(crate) deletions: Slots,
@@ -129,6 +134,7 @@ struct FailureKind {
 #[derive(Default)]
 pub(crate) struct View {
     cover: Option<KnownCover>,
+    /// The segments whose objects were found missing or damaged, and when.
     damaged: BTreeMap<Uuid, Instant>,
     options: Option<SeenOptions>,
     pub(crate) remote: Amount,
@@ -256,7 +262,7 @@ impl TieredStorage {
         let config = &self.options().config;
         let bytes = memory::of_node(config.node_memory_bytes) / TRANSFER_MEMORY_DIVISOR;
         let fitting = i32::try_from(bytes / PART_BYTES).unwrap_or(i32::MAX);
-        // Many parts that share a slow link all time out.
+        // Many parts that share a slow link all time out, so the minimum applies after a failure.
         let limit = if self.has_upload_failed.load(Ordering::Relaxed) {
             0
         } else {
@@ -369,7 +375,7 @@ impl TieredStorage {
         change(self.views.lock().entry(partition.key()).or_default())
     }
 
-    /// Lets other copies replace a segment whose object is missing or damaged.
+    /// Marks a segment whose object is missing or damaged, so that covers prefer other copies.
     pub(crate) fn avoid(&self, partition: &Partition, segment: &RemoteSegment) {
         let known = self.with_view(partition, |view| {
             view.damaged.insert(segment.id, clock::now())
@@ -406,6 +412,7 @@ impl TieredStorage {
         self.delete_if(partition, id, record::IF_UNFINISHED.into())
     }
 
+    /// The record that begins a deletion, which readers of the topic apply only under `condition`.
     pub(crate) fn delete_if(
         &self,
         partition: &TopicIdPartitionEntry,

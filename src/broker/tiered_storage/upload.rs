@@ -113,6 +113,8 @@ impl TieredStorage {
         self.record(partition.key(), records).await
     }
 
+    /// The base offsets of the segments to copy now. Also starts a flush if closed segments are not
+    /// synced yet, since only synced records are copied.
     async fn due(&self, partition: &Partition, epoch: LeaderEpoch) -> Result<Vec<i64>, Fault> {
         let tiering = check_duty(partition, epoch)?;
         let local = partition.local_segments().await?;
@@ -180,6 +182,7 @@ impl TieredStorage {
             .map_err(late)
     }
 
+    /// Copies one segment: announces the copy, writes its objects, and records the outcome.
     async fn upload(
         &self,
         partition: &Arc<Partition>,
@@ -285,6 +288,7 @@ impl TieredStorage {
         self.objects.put(&key(MANIFEST), manifest).await.map(drop)
     }
 
+    /// Reads the part of the segment at `position`, within the limits on copy rate and memory.
     async fn read_part(
         &self,
         partition: &Partition,

@@ -44,8 +44,10 @@ impl TieredStorage {
 /// Compares the parts of an upload with the checksums from the first read of the segment. The tag
 /// of an object proves only that the store has what it was sent.
 pub(crate) struct PartCheck<'a> {
+    /// The chunks whose ends have not been reached yet.
     unfinished: &'a [Chunk],
     position: u64,
+    /// The checksum of the bytes of the first unfinished chunk so far.
     checksum: u32,
 }
 

@@ -26,7 +26,8 @@ const LOGGER: &str = "barnabas::tiered::list::follower";
 
 /// The number of records after which a new snapshot is written.
 const SNAPSHOT_INTERVAL: i64 = 10_000;
-/// A new leader cannot be read for a moment.
+/// The pauses before the attempts to read an appended record back. A new leader cannot be read for
+/// a moment.
 const READ_BACK_DELAYS: [Duration; 4] = [
     Duration::ZERO,
     Duration::from_millis(10),
@@ -63,12 +64,14 @@ pub(crate) struct Followed {
     reading: tokio::sync::Mutex<Reading>,
 }
 
+/// The progress of reading one partition. Its lock lets only one job read at a time.
 #[derive(Default)]
 struct Reading {
     /// Jobs that have waited for a read share its result.
     last: Option<LastRead>,
     /// The state during the first read.
     incomplete: Option<ListState>,
+    /// The offset up to which the snapshot file has the state.
     snapshot_offset: i64,
 }
 
@@ -188,6 +191,8 @@ impl SegmentList {
         result.map(|()| followed)
     }
 
+    /// Applies new batches until the state reaches the high watermark. Starts again at offset 0 if
+    /// the partition has lost records that were already applied.
     async fn catch_up(
         &self,
         list_partition: PartitionKey,
@@ -336,6 +341,7 @@ impl SegmentList {
     }
 }
 
+/// Applies `change` to the incomplete state during the first read, and else to the shared one.
 fn change_state<T>(
     followed: &Followed,
     reading: &mut Reading,

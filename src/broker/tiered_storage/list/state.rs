@@ -33,9 +33,9 @@ pub struct RemoteSegment {
     /// The leader epochs of its records, each with its first offset in the segment.
     pub epochs: Vec<(i32, i64)>,
     pub has_aborted: bool,
-    /// The broker that has copied it, and when that has begun; once it is being deleted, when that
-    /// has.
+    /// The broker that has copied it.
     pub broker: NodeId,
+    /// When the copy began. Once a finished segment is being deleted, when the deletion began.
     pub started_ms: i64,
     /// `None` if a plug-in of Apache Kafka has copied it.
     pub origin: Option<Origin>,
@@ -147,6 +147,7 @@ impl PartitionSegments {
             .chain(self.deleting.values())
     }
 
+    /// Moves a segment to the state in `update`, which is at `offset` in `__remote_log_metadata`.
     fn update(&mut self, update: &RemoteLogSegmentMetadataUpdateRecord, offset: i64) {
         let id = update.remote_log_segment_id.id;
         let condition = update.custom_metadata.as_deref().unwrap_or_default();

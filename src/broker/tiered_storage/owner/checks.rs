@@ -1,5 +1,9 @@
 //! Runs the state machine in `machine.rs`: makes the requests that it asks for, lets concurrent
 //! jobs share one check, and reports the outcome in the log and in a metric.
+//!
+//! The *owner record* is the object that names the cluster which owns the store. Its *fencing
+//! token* identifies a recent record in that cluster's `__remote_log_metadata`, and its *usage* is
+//! the field that holds the token. A *permit* is the result of a successful check.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -180,6 +184,7 @@ impl TieredStorage {
 
 // One check.
 impl TieredStorage {
+    /// Runs one check to its end: makes the request of each step, and passes the response on.
     async fn run_check(&self, checker: &mut Checker, goal: Goal) -> Result<Permit, Fault> {
         let mut step = self.context().begin(goal);
         loop {
@@ -285,12 +290,14 @@ impl TieredStorage {
         Ok(owner)
     }
 
+    /// Checks that the record names this cluster, and remembers the id of the store.
     fn accept_owner(&self, owner: &Owner) -> Result<(), Fault> {
         self.context().check_cluster_id(owner)?;
         *self.store_id.lock() = Some(owner.store_id);
         Ok(())
     }
 
+    /// Looks for evidence that this cluster has used the store, although it has no owner record.
     async fn find_former_use(&self) -> Result<Option<FormerUse>, Fault> {
         for listed in self.read_whole_list().await? {
             let origin = listed.with_state(|state| {
@@ -311,6 +318,7 @@ impl TieredStorage {
         self.claim_unless_used(None).await
     }
 
+    /// Creates the owner record, unless `former_use` shows that the store should have one already.
     async fn claim_unless_used(&self, former_use: Option<FormerUse>) -> Result<Owner, Fault> {
         self.context().check_claim(former_use)?;
         let config = self.links.options.startup_config();

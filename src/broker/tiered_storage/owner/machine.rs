@@ -1,5 +1,12 @@
 //! Whether one broker may upload to its store and delete from it. A state machine without I/O.
 //!
+//! The *owner record* is the object in the store that names the cluster which owns it. Its *usage*
+//! says whether that cluster relies on the store, and if so holds a *fencing token*: the id of a
+//! recent record in the cluster's `__remote_log_metadata`. A *renewal* writes a new token, so an
+//! unchanged usage means that nobody has renewed it since. A cluster that lacks the token is
+//! *fenced*, and only reads. If a cluster runs on copied disks, its *original* is the cluster from
+//! which they were copied.
+//!
 //! A *check* is a series of [`Step`]s. Each step names a request, which the caller makes. The
 //! caller passes the response to the method that the step names, and gets the next step:
 //!
@@ -35,7 +42,8 @@ pub(super) struct Ownership {
     /// When this broker first accepted a record as that of the owner. If the broker has moved, its
     /// wait begins then, so the wait also ends if a full store cannot record its beginning.
     first_accepted_ms: Option<i64>,
-    /// The last refusal that took slow requests. It stands for as long as the record has its usage.
+    /// The last refusal that took slow requests to reach. It is reused until the usage in the owner
+    /// record changes.
     refusal: Option<Refusal>,
     /// A token that is in `__remote_log_metadata` but not yet in the owner record. The next renewal
     /// reuses it, so that the topic does not grow while the store refuses writes.
@@ -73,6 +81,7 @@ enum Baseline {
     TakenOver,
 }
 
+/// Why this broker was fenced, and the usage that the owner record had at that time.
 #[derive(Clone, Debug, Hash)]
 struct Refusal {
     usage: Usage,
@@ -189,6 +198,8 @@ impl Ownership {
         self.standing.usage()?.token()
     }
 
+    /// Decides what must be verified before the record is accepted. A usage that this broker has
+    /// already accepted or refused needs no further request.
     pub(super) fn after_read(&mut self, goal: Goal, owner: Owner, context: &Context<'_>) -> Step {
         if let Err(fault) = context.check_cluster_id(&owner) {
             return Step::Done(Err(fault));
@@ -266,6 +277,7 @@ impl Ownership {
         self.refuse(&check, ReadOnly::OriginalRuns { address })
     }
 
+    /// Grants the permit at once, or begins a renewal if the goal or the record requires one.
     pub(super) fn after_acceptance(&mut self, accepted: Accepted, context: &Context<'_>) -> Step {
         let renews = match accepted.goal {
             Goal::Renewal => true,
@@ -315,6 +327,7 @@ impl Ownership {
         accepted.grant(context)
     }
 
+    /// Asks for the replacement of the owner record, unless it already has this content.
     fn write(&mut self, accepted: Accepted, usage: Usage, context: &Context<'_>) -> Step {
         if usage == accepted.owner.usage && accepted.clusters == accepted.owner.clusters {
             return self.after_replacement(&accepted, usage, context);
@@ -344,6 +357,7 @@ impl Ownership {
         })
     }
 
+    /// Fences this broker, and remembers why for later checks that find the same usage.
     fn refuse(&mut self, check: &Check, reason: ReadOnly) -> Step {
         self.refusal = Some(Refusal {
             usage: check.owner.usage,
@@ -511,6 +525,7 @@ impl Accepted {
         self.owner.usage.token().is_none() || (!is_shared && *recorded != self.clusters)
     }
 
+    /// Ends the check with a permit.
     fn grant(&self, context: &Context<'_>) -> Step {
         Step::Done(Ok(Permit {
             store_id: self.owner.store_id,

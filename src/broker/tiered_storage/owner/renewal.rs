@@ -86,6 +86,7 @@ impl TieredStorage {
         }
     }
 
+    /// Decides whether a renewal or a check is due, and updates `schedule` to the present state.
     async fn next_duty(&self, schedule: &mut Schedule) -> Option<Duty> {
         let topic_id = self.list_id();
         let was_due = self.ownership.is_renewal_due.swap(false, Ordering::Relaxed);

@@ -28,6 +28,7 @@ fn path(key: &str) -> Result<Path, StoreError> {
 }
 
 impl Adapter {
+    /// Discards the ETag if the store is a directory, where it would not show damage to the file.
     fn tag(&self, e_tag: Option<String>) -> Tag {
         e_tag.filter(|_| self.directory.is_none())
     }

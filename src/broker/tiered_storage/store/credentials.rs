@@ -89,6 +89,7 @@ pub(super) fn add(
         Ok(builder.with_credentials(fixed(keys)))
     } else if let Some(path) = variable("AWS_SHARED_CREDENTIALS_FILE") {
         Ok(builder.with_credentials(KeyFile::open(path, profile)?))
+    // Only the first two variables, the token file and the role, are required.
     } else if WEB_IDENTITY[..2].iter().all(|it| variable(it.0).is_some()) {
         Ok(with_variables(builder, &WEB_IDENTITY))
     } else if config.remote_log_storage_s3_metadata_service_enable {

@@ -76,6 +76,8 @@ fn code_in(text: &str) -> Option<&str> {
     is_plain.then_some(code)
 }
 
+/// A message without the body of the response: the status, the S3 code and a hint. If there was no
+/// response, it has the innermost cause.
 fn describe(text: &str, innermost: &str) -> String {
     let status = status_in(text);
     let code = code_in(text);

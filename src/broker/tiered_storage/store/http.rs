@@ -26,6 +26,7 @@ use barnabas_os::clock;
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long a server may be silent, beyond the time for sending the body of the request.
 const SILENCE_TIMEOUT: Duration = Duration::from_secs(30);
+/// The upload rate from which the time allowed for sending a body is computed.
 const SLOWEST_BYTES_PER_SECOND: u64 = 200 << 10;
 /// A server hashes and writes this much in under a millisecond.
 const PACED_PIECE_BYTES: usize = 64 << 10;

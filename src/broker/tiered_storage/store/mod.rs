@@ -71,7 +71,7 @@ pub fn open_existing(
     }
 }
 
-/// The refusals of [`open`] that show without a write. Blocks on disk I/O.
+/// Reports the errors of `open` that can be found without a write. Blocks on disk I/O.
 pub fn check(location: &StoreLocation, config: &BrokerConfig) -> Result<(), String> {
     let StoreLocation::Directory(path) = location else {
         return open(location, config).map(drop);
