@@ -1,5 +1,9 @@
 //! Reads and writes the objects of the backup. A cut is compressed with zstd; an object of a pack
 //! is a sequence of slices.
+//!
+//! A *cut* is a consistent snapshot of the cluster, which names the *packs* that hold its record
+//! batches. A *shared* pack has the newest batches, or *tails*, of many partitions, and an *own*
+//! pack has batches of only one.
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -97,6 +101,7 @@ impl Archive {
             .await
     }
 
+    /// Downloads an object and decrypts it.
     pub(crate) async fn read(&self, name: String) -> Result<Bytes, Fault> {
         let object = match self.objects.get(&name, 0..OBJECT_BYTES_MAX).await {
             Err(fault) if fault.is_loss() => return Err(Fault::Missing(name)),
@@ -109,6 +114,7 @@ impl Archive {
         blocking(move || key.open(&name, object.into()).map(Bytes::from)).await
     }
 
+    /// Encrypts and uploads an object. `pace` spreads the upload over time.
     pub(crate) async fn write(
         &self,
         name: String,
@@ -143,6 +149,7 @@ impl Slice {
         object.put_slice(&self.batches);
     }
 
+    /// Removes the first slice from `object`. Returns `None` if no whole slice is left.
     pub(crate) fn take(object: &mut Bytes) -> Option<Self> {
         let tail = Uuid(object.try_get_u128().ok()?.to_be_bytes());
         let offsets = object.try_get_i64().ok()?..object.try_get_i64().ok()?;

@@ -1,6 +1,9 @@
 //! The names of the objects, and what follows from a list of them: which cut a restore takes, what
 //! is missing, and what may be deleted.
 //!
+//! A *cut* is a consistent snapshot of the cluster, which names the *packs* that hold its record
+//! batches. The *coordinator* is the broker that writes cuts, and a *sweep* deletes expired ones.
+//!
 //! ```text
 //! backup/cuts/GENERATION-EPOCH-NUMBER-TIME.KIND
 //! backup/packs/GENERATION-EPOCH-NUMBER-ID.PART
@@ -257,6 +260,7 @@ impl Catalog {
     }
 }
 
+/// The first cut of each coordinator among these sorted cuts.
 pub(crate) fn first_of_each_writer(cuts: &[CutName]) -> Vec<CutName> {
     cuts.chunk_by(|a, b| have_same_writer(a.id, b.id))
         .map(|it| it[0])

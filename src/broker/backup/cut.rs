@@ -1,5 +1,5 @@
-//! What a cut contains. It is one message in Kafka's flexible encoding, and a restore needs no
-//! other cut to read it.
+//! What a *cut*, a consistent snapshot of the cluster, contains. It is one message in Kafka's
+//! flexible encoding, and a restore needs no other cut to read it.
 //!
 //! The saved batches of one partition are its *copy*. The older part of a copy is in packs that
 //! belong to that partition alone (*own packs*). The newer part, its *tail*, is spread over the

@@ -16,6 +16,7 @@ use barnabas_os::random;
 use barnabas_protocol::records::checksum::crc32c;
 
 const VERSION: u8 = 1;
+/// The size of the label: the fingerprint of the key, and the version.
 const LABEL_BYTES: usize = 17;
 /// What the encryption adds to an object.
 pub(crate) const OVERHEAD: usize = 16 + NONCE_LEN + LABEL_BYTES + 4;
@@ -68,6 +69,7 @@ impl Key {
         })
     }
 
+    /// Encrypts the content of the object `name`, and appends the trailer described above.
     pub(crate) fn seal(&self, name: &str, mut content: Vec<u8>) -> Vec<u8> {
         content.reserve_exact(OVERHEAD);
         let nonce = random::random_bytes();
@@ -82,6 +84,7 @@ impl Key {
         content
     }
 
+    /// Decrypts an object. The error distinguishes damage, a later format and a wrong key.
     pub(crate) fn open(&self, name: &str, mut object: Vec<u8>) -> Result<Vec<u8>, Fault> {
         let damaged = || Fault::Damaged(name.to_owned());
         let (rest, checksum) = object.split_last_chunk_mut().ok_or_else(damaged)?;

@@ -1,6 +1,10 @@
 //! Prepares the first controller of a restored cluster. The store changes only after all packs were
 //! read, and the node starts only after the last step, so each failure can be followed by another
 //! attempt.
+//!
+//! A *cut* is a snapshot of the cluster in the backup, and *packs* hold its record batches. The
+//! *founding cut* is the chosen cut, written again as the first of a new *generation* of cuts. A
+//! *rehearsal* is a restore that only reads the store.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};

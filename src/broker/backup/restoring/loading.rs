@@ -3,6 +3,8 @@
 //! Only partitions that have had no leader since the restore are loaded. Every replica of those
 //! gets the same bytes, so whichever is elected has all records. A replica that starts after the
 //! first election copies the log from its leader as usual.
+//!
+//! A *cut* is a snapshot of the cluster in the backup. The *copy* of a log is its saved batches.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -174,6 +176,7 @@ impl Loader {
         })
     }
 
+    /// Whether an earlier process has finished the load, and each log still reaches its saved end.
     async fn is_loaded(&self, selection: &Selection<'_>) -> Result<bool, Fault> {
         let is_whole =
             |it: &&SavedLog| self.partitions[&it.partition.key()].high_watermark() >= it.copy.end;
@@ -181,6 +184,7 @@ impl Loader {
             && selection.logs.iter().all(is_whole))
     }
 
+    /// Empties the replicas, appends their saved batches, aborts open transactions and syncs.
     pub(super) async fn load(
         &self,
         archive: &Archive,

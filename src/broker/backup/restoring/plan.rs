@@ -1,4 +1,7 @@
 //! Decides the metadata of a restored cluster.
+//!
+//! A *cut* is a snapshot of the cluster in the backup. The *founding cut* is the one with which the
+//! restored cluster begins.
 
 use std::collections::BTreeSet;
 

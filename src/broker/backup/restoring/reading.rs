@@ -1,5 +1,8 @@
 //! Checks and downloads the records of some logs in a cut. Whole objects are read, several at a
 //! time, so the requests do not grow with the partitions.
+//!
+//! A *cut* is a snapshot of the cluster. The *copy* of a log is its saved batches: first in packs
+//! of its own, and then its *tail*, in packs that it shares with other logs.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -127,6 +130,7 @@ impl<'a> Selection<'a> {
                 .enumerate()
                 .map(|(at, it)| (it.copy.tail.id, at)),
         );
+        // For each log, the offset up to which its batches have been read.
         let mut ends = Vec::from_iter(self.logs.iter().map(|it| it.copy.start));
         let gap = |at: usize, offset| {
             Err(Fault::Gap {
@@ -235,6 +239,7 @@ pub(super) fn bytes_below(batches: &[u8], offset: i64) -> usize {
     below.map(|it| it.bytes().len()).sum()
 }
 
+/// Repeats a request after each error of the store, with the delays in `RETRY_SECONDS`.
 pub(super) async fn with_retries<T, F: Future<Output = Result<T, Fault>>>(
     request: impl Fn() -> F,
 ) -> Result<T, Fault> {

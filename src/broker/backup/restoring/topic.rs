@@ -20,8 +20,9 @@ use barnabas_protocol::records::any_batch::{AnyBatch, AnyBatches};
 use barnabas_replica::partition::{Partition, commit};
 
 const COMMIT_TIMEOUT: Duration = Duration::from_secs(10);
-/// Is set in the producer id of every restored batch. The original producer may still be running,
-/// and its next batches would otherwise be taken for duplicates or refused as out of order.
+/// This bit is set in the producer id of every restored batch. The original producer may still be
+/// running, and its next batches would otherwise be taken for duplicates or refused as out of
+/// order.
 const SAVED_PRODUCER_BIT: i64 = 1 << 62;
 /// Requests with higher offsets are refused, so that later appends cannot overflow.
 const OFFSET_MAX: i64 = 1 << 62;
@@ -77,6 +78,8 @@ impl Append {
         })
     }
 
+    /// The batches of this request that the log lacks, with the leader epoch `epoch` and marked
+    /// producer ids. For the last request, the batches that end the log.
     fn new_batches(&self, partition: &Partition, epoch: LeaderEpoch) -> Result<Vec<u8>, Fault> {
         let log_end = partition.reader().log_end_offset();
         if log_end < self.after {

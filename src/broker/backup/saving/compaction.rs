@@ -1,4 +1,5 @@
-//! Decides whether batches from which the cleaner has removed records may continue a copy.
+//! Decides whether batches from which the cleaner has removed records may continue a *copy*, the
+//! saved batches of one log. A *cut* is the snapshot of the cluster that is being saved.
 //!
 //! Two things must not happen. If the copy has a value, and the cleaner has removed its tombstone,
 //! the deleted key would be back. And if the cleaner has removed a value for a newer one beyond the
@@ -37,6 +38,7 @@ pub(super) struct Cleaner {
     pub(super) backup_age_ms: i64,
 }
 
+/// Decides for batches with gaps. `position` has the state of the log when its end was read.
 pub(super) fn judge(copy: &LogCopy, position: &Position, cleaner: Cleaner) -> Verdict {
     // No tombstone can be missing if the cleaner has not run since the copy began. The counter is
     // local to a broker's process, so it is comparable only within one leader epoch.

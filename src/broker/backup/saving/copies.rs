@@ -1,5 +1,9 @@
 //! A leader continues the copies of its logs up to the ends of a cut.
 //!
+//! A *cut* is a snapshot of the cluster, and a *round* writes one. The *copy* of a log is its saved
+//! batches: first in *own packs*, which hold only that log, and then its *tail*, in the *shared
+//! packs* that hold the new batches of all logs of a broker.
+//!
 //! A round has a time limit, and the next one continues where it has ended, so a large first backup
 //! survives restarts.
 //!
@@ -98,6 +102,7 @@ impl Backup {
         })
     }
 
+    /// Estimates the new bytes of these logs, and plans how their uploads are spread over time.
     async fn schedule(&self, context: &Context, tasks: &[Task]) -> Schedule {
         let age = Duration::from_millis(context.age_ms.unsigned_abs());
         let spare_time = pacing::spare_time(self.interval(), age);
@@ -136,8 +141,11 @@ impl Backup {
 struct Copier<'a> {
     backup: &'a Backup,
     context: Context,
+    /// The shared pack of this broker for this round.
     shared: PackWriter,
+    /// When the last upload of new batches is due.
     paced_until: Instant,
+    /// When the current phase, new batches or renewals, must stop copying.
     deadline: Instant,
     is_renewing: bool,
 }
@@ -156,6 +164,7 @@ struct CheckedSlice {
 }
 
 impl Copier<'_> {
+    /// Copies the new batches of all logs, and then renews copies in the remaining time.
     async fn run(mut self, tasks: &mut [Task]) -> Saved {
         let mut saved = Saved::default();
         let begun = clock::now();
@@ -362,6 +371,7 @@ impl Copier<'_> {
         let mut may_begin_again = !copy.is_empty();
         let has_news = copy.end < end;
         while copy.end < end && self.has_time() {
+            // Whether the log has grown little enough to stay pinned; see `PINNED_GROWTH_BYTES`.
             let is_affordable =
                 copy.is_empty() || source.size() < copy.first_size * 3 / 2 + PINNED_GROWTH_BYTES;
 
@@ -395,6 +405,7 @@ impl Copier<'_> {
         Ok(copy.end == end)
     }
 
+    /// Adds one own pack to a copy, until it is full, the copy is complete or the time is over.
     async fn add_own_pack(
         &mut self,
         source: &Source,

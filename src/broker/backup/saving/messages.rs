@@ -1,5 +1,8 @@
 //! What the coordinator and the brokers exchange. A request is the number of its step, and then its
 //! body.
+//!
+//! In each *round*, the coordinator writes a *cut*, a snapshot of the cluster. The *copy* of a log
+//! is its saved batches, of which the *tail* is in packs that many logs share.
 
 use crate::cut::{CutId, Pack, SavedLog};
 use barnabas_base::{TopicId, Uuid};

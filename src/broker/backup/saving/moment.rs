@@ -1,4 +1,5 @@
-//! Finds bounds of all logs that belong together, although each is read at another instant.
+//! Finds the start and end offsets of all logs for one *cut*, a snapshot of the cluster. They must
+//! be consistent with each other, although each is read at another instant.
 //!
 //! - No transaction commits while the ends are read, and the earlier commits have all their
 //!   markers. So a transaction is either committed in all its partitions or in none, and a restore
@@ -46,6 +47,7 @@ pub(super) struct Moment {
 }
 
 impl Moment {
+    /// Runs the steps that read the bounds of all logs. Failures end up in `flaw`.
     pub(super) async fn find(backup: &Backup, image: &MetadataImage) -> Self {
         let round = Round {
             id: random::random_uuid(),
@@ -91,6 +93,7 @@ impl Moment {
         this
     }
 
+    /// Sends a step to all remaining brokers, and collects the bounds in their responses.
     async fn ask_all(&mut self, backup: &Backup, step: Step, round: Round) {
         let ask = |id: NodeId| async move {
             let round = Round {

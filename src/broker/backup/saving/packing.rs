@@ -1,4 +1,5 @@
-//! Fills packs with slices, and uploads each object as soon as it is full.
+//! Fills packs with slices, and uploads each object as soon as it is full. A *slice* is a run of
+//! batches from one log, and a *pack* is a series of objects with slices.
 
 use std::time::Duration;
 
@@ -74,6 +75,7 @@ impl PackWriter {
         self.pack
     }
 
+    /// Counts the current object in the pack, and queues it for upload.
     async fn send(&mut self) {
         let key = self.pack.key(self.pack.objects);
         let object = std::mem::take(&mut self.object);

@@ -1,4 +1,8 @@
 //! The coordinator writes a cut every `backup.interval.ms`, unless nothing has changed.
+//!
+//! A *cut* is a snapshot of the cluster, and a *round* is one attempt to write one. It names the
+//! *packs* that hold the *copy* of each log, that is, its saved batches. A *sweep* deletes expired
+//! cuts and packs. The *age* of the backup is the time since the last complete cut.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -36,6 +40,9 @@ const LONG_ROUND: Duration = Duration::from_secs(40);
 /// How often the coordinator renews the marker record by which the store identifies its cluster. A
 /// cluster on a copy of the disks lacks later markers, and so may write no cuts.
 const MARK_INTERVAL: Duration = Duration::from_secs(300);
+/// A tail or a compacted copy is old enough to be written anew after a quarter of
+/// `backup.retention.ms`, but at most after this time. Ten intervals are the lower limit in any
+/// case.
 const RENEWAL_AGE_MAX_MS: i64 = 6 * 3_600_000;
 
 /// One period in which a broker is the coordinator.
@@ -146,6 +153,7 @@ impl Backup {
             .ok_or(Fault::Interrupted)
     }
 
+    /// The incarnation id and the inter-broker address of this broker, which each cut records.
     fn writer_in(&self, image: &MetadataImage) -> Option<Writer> {
         let broker = image.brokers.registration(self.tiered.links.node)?;
         let endpoint = broker.endpoint(self.tiered.links.brokers.listener_name())?;
@@ -156,6 +164,7 @@ impl Backup {
         })
     }
 
+    /// The term of this broker, if it leads partition 0 of `__remote_log_metadata`.
     pub(super) fn term_in(&self, image: &MetadataImage) -> Option<Term> {
         let topic = image.topics.topic_by_name(REMOTE_LOG_METADATA_TOPIC)?;
         let first = topic
@@ -170,6 +179,7 @@ impl Backup {
 }
 
 impl Rounds<'_> {
+    /// Runs one round in each interval for ever, and retries sooner after a failure.
     async fn run(mut self) {
         let mut failures = Failures::default();
         let mut is_first = true;
@@ -230,6 +240,7 @@ impl Rounds<'_> {
         })
     }
 
+    /// Sends all brokers the age of the backup, and which remote segments no kept cut needs.
     async fn publish_status(&self) {
         // The time at which the deletion of a remote segment began comes from the clock of another
         // broker. This margin allows for the difference.

@@ -1,4 +1,7 @@
 //! The backup on one broker, and its answers to the coordinator.
+//!
+//! The *coordinator* is the broker that writes *cuts*, the snapshots of the cluster. It writes one
+//! in each *round*, for which it sends a series of *steps* to all brokers.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -61,6 +64,7 @@ pub struct Backup {
     /// The number of consecutive rounds whose uploads have succeeded. It starts at the maximum, so
     /// that the first round uploads with full concurrency.
     pub(super) successes: Mutex<u8>,
+    /// When a damaged batch was last logged.
     pub(super) damage_reported: Mutex<Option<Instant>>,
     pub(super) is_stopping: watch::Sender<bool>,
     /// Wakes the coordinator for an immediate round.
@@ -207,6 +211,7 @@ impl Backup {
         decode(&response)
     }
 
+    /// Executes one encoded step on this broker, and returns the encoded response.
     async fn handle(&self, request: &[u8]) -> Result<Vec<u8>, Fault> {
         let (step, body) = request.split_first().ok_or(Fault::Malformed)?;
         let step = *Step::ALL.get(usize::from(*step)).ok_or(Fault::Malformed)?;

@@ -1,6 +1,9 @@
 //! A *sweep* lists the backup, and deletes the expired cuts and the packs that only they needed.
 //! The same listing shows whether the store has lost a pack, whose records the leaders then save
 //! again.
+//!
+//! A *cut* is a snapshot of the cluster, and *packs* hold its record batches. The *horizon* is the
+//! last cut up to the start of the retention period.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -19,6 +22,7 @@ use barnabas_tiered_storage::objects::BACKUP_FOLDER;
 
 const LOGGER: &str = "barnabas::backup";
 
+/// The time between two sweeps is `backup.retention.ms` divided by this, up to `PERIOD_MAX`.
 const SWEEPS_IN_RETENTION: u32 = 24;
 const PERIOD_MAX: Duration = Duration::from_secs(3600);
 
@@ -52,7 +56,7 @@ impl Backup {
         Duration::from_millis(self.config().backup_retention_ms.unsigned_abs())
     }
 
-    /// Returns whether nothing is left that can expire.
+    /// Sweeps once, and returns whether nothing is left that can expire.
     async fn sweep(&self, term: Term, findings: &Mutex<Findings>) -> Result<bool, Fault> {
         // The last cut is read before the listing begins. It and its packs are in the store by
         // then, so whatever the listing lacks of them is really lost.
@@ -173,6 +177,7 @@ impl Backup {
         CutName::parse(&restore.cut).filter(|_| partitions.any(|it| restore.awaits_leader(it)))
     }
 
+    /// Deletes objects, after checking that this broker still coordinates and may delete.
     async fn delete(&self, term: Term, keys: Vec<String>) -> Result<(), Fault> {
         if keys.is_empty() {
             return Ok(());
