@@ -197,6 +197,7 @@ impl QuorumView {
         self.read_until(offset, committed, bytes_max)
     }
 
+    /// Reads whole batches from `offset` up to `end`; `None` if `offset` is before the log start.
     fn read_until(&self, offset: i64, end: i64, bytes_max: usize) -> Result<Option<Bytes>, Fault> {
         let log = self.shared.log.lock();
         if offset < log.log_start().offset {

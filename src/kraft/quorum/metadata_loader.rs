@@ -138,6 +138,7 @@ pub(super) struct MetadataLoader {
     image: MetadataImage,
     position: ImagePosition,
     publisher: Arc<ImagePublisher>,
+    /// Set when a snapshot must be written at once; see the method of the same name.
     needs_snapshot: bool,
     /// The records of the snapshot at offset 0, until the first record of the log is replayed.
     bootstrap_records: Vec<Record>,

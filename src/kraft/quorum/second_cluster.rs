@@ -8,7 +8,7 @@
 //! 1. The sender leads a quorum that has this node id among its voters. Like every message of
 //!    voters, its request has passed the login and the ACLs of the controller listener.
 //! 2. This node has always been the only voter of its log.
-//! 3. The cluster ids are equal, or this node has made its id up.
+//! 3. The cluster ids are equal, or this node has generated its cluster id itself.
 //! 4. The voter has registered in that cluster with a listener that this node has now.
 //! 5. This log began after that cluster did, and after the voter last acknowledged an append. So
 //!    the two are not known to have run at the same time. Each side measures on its own clock.
@@ -42,6 +42,7 @@ const FILE: &str = "second-cluster";
 /// The age of a log after which no request stops its node.
 const YOUNG_MS: i64 = 24 * 60 * 60 * 1000;
 
+/// What this node does when it finds that it has formed a second cluster.
 #[derive(Debug, PartialEq, Eq)]
 enum Reaction {
     Stop,
@@ -114,6 +115,7 @@ pub(crate) fn check_directory(disk: Disk, dir: &Path) -> Result<(), Fault> {
     Err(Fault::SecondCluster { leader, path })
 }
 
+/// How this node, whose log is `age_ms` old, reacts to an append; `None` if that proves nothing.
 fn reaction_to(
     append: &AppendBatchesRequest,
     settings: &Settings,

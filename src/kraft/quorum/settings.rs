@@ -139,6 +139,7 @@ impl Settings {
         bytes >= self.bytes_between_snapshots || (bytes > 0 && is_old)
     }
 
+    /// Whether the options name this node as the only voter, and at most one bootstrap server.
     pub(super) fn names_only_this_node(&self) -> bool {
         self.voters == [self.node_id] && self.bootstrap_servers.len() <= 1
     }
@@ -147,8 +148,8 @@ impl Settings {
         format!("raft-client-{}", self.node_id)
     }
 
-    /// The listeners that the log should have for this node, or none if the `recorded` ones will
-    /// do.
+    /// The listeners that the log should have for this node. The result is empty if the `recorded`
+    /// ones need no change.
     pub(super) fn endpoints_to_record(&self, recorded: &[VoterEndpoint]) -> Vec<VoterEndpoint> {
         let name = self.connector.listener_name();
         let configured = self.voter_addresses.get(&self.node_id);

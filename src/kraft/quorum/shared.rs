@@ -41,9 +41,11 @@ const LOGGER: &str = "barnabas::quorum::shared";
 pub(crate) struct Shared {
     pub(super) settings: Settings,
     pub(super) disk: Disk,
+    /// Detects a disk that hangs. Disk operations hold a guard from it while they run.
     pub(super) watch: Arc<DiskWatch>,
     /// The last epoch whose leadership this node has given up because its disk hung.
     pub(super) abandoned_epoch: AtomicI32,
+    /// The directory `__cluster_metadata-0`.
     pub(super) dir: PathBuf,
     pub(super) log: Mutex<MetadataLog>,
     /// Locked after `log` where both are needed.
@@ -82,6 +84,7 @@ pub(crate) struct Shared {
     pub(super) snapshot_due: Notify,
     /// Wakes the quorum thread to delete snapshots and segments beyond the retention limits.
     pub(super) cleaning_due: Notify,
+    /// The first fault, after which the node must stop.
     pub(super) fault: watch::Sender<Option<Arc<Fault>>>,
 }
 

@@ -215,7 +215,8 @@ impl QuorumView {
         self.shared.fault.subscribe()
     }
 
-    /// Another leader whose quorum counts on this node, the only voter here.
+    /// The leader of another quorum that counts this node among its voters, although this node is
+    /// the only voter of its own log.
     pub fn rival_leader(&self) -> Option<NodeId> {
         self.shared.rival_leader.get().copied()
     }
@@ -258,8 +259,8 @@ impl QuorumView {
         *self.shared.counts()
     }
 
-    /// The role of this node and the end of its log, or the high watermark while a write takes
-    /// long.
+    /// The role of this node and the end of its log. If a slow write keeps the log locked, the high
+    /// watermark stands in for the end.
     pub fn position(&self) -> QuorumPosition {
         let leadership = *self.shared.leadership.borrow();
         let own = self.shared.settings.node_id;

@@ -92,6 +92,7 @@ impl QuorumView {
         moved
     }
 
+    /// Commits a record with the new listeners of the voter `id`. The error is a text for the log.
     async fn record_address<F: Future<Output = Result<(), Refusal>>>(
         &self,
         running: &RunningVoter,

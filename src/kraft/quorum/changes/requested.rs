@@ -85,6 +85,7 @@ impl QuorumView {
         }
     }
 
+    /// Probes the voters of `next` other than this node, and returns those that cannot take part.
     async fn absent_voters(
         &self,
         running: &RunningVoter,

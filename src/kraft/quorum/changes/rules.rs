@@ -134,6 +134,7 @@ impl VoterChange {
     }
 }
 
+/// Why the change to the voters `next` is refused while the `absent` ones cannot take part.
 fn reason_against(next: &Members, absent: &[(NodeId, Absence)]) -> Option<String> {
     if let Some((id, _)) = absent.iter().find(|(_, it)| *it == Absence::EarlierRelease) {
         return Some(format!(
@@ -165,6 +166,7 @@ pub(super) fn by_id(voters: &Members) -> BTreeMap<i32, Member> {
     voters.nodes().map(|(id, it)| (*id, it.clone())).collect()
 }
 
+/// The ids and directories of the voters, as Kafka's error messages list them.
 fn keys(voters: &Members) -> String {
     let keys = voters.nodes().map(|(id, member)| {
         let id = NodeId(*id);

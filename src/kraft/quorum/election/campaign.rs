@@ -12,6 +12,10 @@
 //! | `Counted` | lost | warn, if that is due | `BackingOff`, or `Pausing` if it yields for longer |
 //! | `BackingOff` | another voter has hurried this one | | `Pausing` for a moment |
 //! | `BackingOff` | its time is over | pre-vote | `Asking` |
+//!
+//! A *passive* voter may have lost its log, and neither votes nor acknowledges until enough others
+//! have responded. A voter *yields* while it leaves the election to another candidate, and is
+//! *hurried* when a request shows that its next pre-vote has better chances.
 
 use std::time::{Duration, Instant};
 
@@ -107,6 +111,7 @@ impl Campaign {
         self.is_hurried = true;
     }
 
+    /// Adds the answer of a voter to the open pre-vote. Late answers are ignored.
     pub(super) fn count(&mut self, voter: NodeId, answer: PreVoteAnswer) {
         if let CampaignStep::Asking(open) = &mut self.step
             && !open.is_complete()
@@ -157,11 +162,13 @@ impl Campaign {
         actions
     }
 
+    /// Pauses for half a turn, plus one turn for each voter with a lower id.
     fn wait_for_turn(&self, inputs: &CampaignInputs<'_>) -> CampaignStep {
         let earlier = inputs.facts.others.iter().filter(|it| it.id < self.node);
         CampaignStep::Pausing(inputs.now + TURN / 2 + earlier.map(|_| TURN).sum::<Duration>())
     }
 
+    /// Begins a pre-vote among all other voters.
     fn ask(
         &mut self,
         inputs: &CampaignInputs<'_>,
@@ -179,6 +186,7 @@ impl Campaign {
         })
     }
 
+    /// Chooses the step after a counted pre-vote: an election if it was won, otherwise a delay.
     fn decide(
         &mut self,
         tally: &PreVoteTally,
@@ -225,6 +233,8 @@ impl OpenPreVote {
         self.silent.is_empty() || self.tally.is_won(&self.own)
     }
 
+    /// Closes the pre-vote. A voter that is catching up also learns from the responses which votes
+    /// and records it may have lost.
     fn end(self, inputs: &CampaignInputs<'_>, actions: &mut Vec<ElectionAction>) -> CampaignStep {
         let timed_out = if self.is_complete() {
             Vec::new()

@@ -50,6 +50,8 @@ impl LeaderTimers {
         })
     }
 
+    /// Why this leader must resign: for one and a half fetch timeouts, no majority has responded,
+    /// or a majority has been unable to connect to it.
     fn cause_to_resign(&self, others: &[OtherVoter], now: Instant) -> Option<ResignationCause> {
         let patience = self.fetch_timeout * 3 / 2;
         // Silence counts only from the start of this leadership, because this voter may have sent

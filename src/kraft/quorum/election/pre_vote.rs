@@ -21,6 +21,7 @@ pub(crate) enum PreVoteAnswer {
 /// The responses of the other voters to one pre-vote.
 #[derive(Debug)]
 pub(super) struct PreVoteTally {
+    /// The number of all voters, including this one.
     voters: usize,
     responses: Vec<PreVoteResponse>,
     has_refusal: bool,
@@ -100,6 +101,7 @@ impl PreVoteTally {
         self.responses.iter().filter(is_reliable).count() >= self.majority()
     }
 
+    /// The number of responding voters that have lost no records or votes.
     fn intact_voters(&self) -> usize {
         let responses = self.responses.iter();
         responses.filter(|it| !it.is_catching_up).count()
@@ -116,6 +118,7 @@ impl PreVoteTally {
     }
 }
 
+/// Whether the sender has lost nothing, or has learned which votes and records it may have lost.
 fn is_reliable(response: &&PreVoteResponse) -> bool {
     !response.is_catching_up || response.knows_lost_promises
 }

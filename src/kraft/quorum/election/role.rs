@@ -264,6 +264,8 @@ impl VoterRole {
         of_role.into_iter().chain(self.probe_due).min()
     }
 
+    /// Switches to the role that the facts and the contact with a leader imply, and returns the
+    /// actions of that switch.
     fn choose_role(&mut self, facts: &VoterFacts, now: Instant) -> Vec<ElectionAction> {
         let has_contact_changed = std::mem::take(&mut self.has_contact_changed);
         let next = match (facts.led_epoch(), self.live_contact(now), &self.state) {
@@ -297,6 +299,7 @@ impl VoterRole {
         actions
     }
 
+    /// Leaves the role of the leader.
     fn resign(&mut self, cause: ResignationCause, now: Instant) {
         self.state = RoleState::Undecided;
         if matches!(
@@ -311,6 +314,7 @@ impl VoterRole {
         }
     }
 
+    /// Returns the action that probes the leader if one is due. Without a leader, postpones it.
     fn probe(&mut self, now: Instant) -> Option<ElectionAction> {
         if matches!(self.state, RoleState::Observing { .. }) {
             return None;

@@ -158,6 +158,8 @@ impl<C: LogCopy> Observer<C> {
         }
     }
 
+    /// The address to try when no leader is known. `turn` cycles through the bootstrap servers and
+    /// the voters. This node's own addresses are skipped, unless there are no others.
     fn controller_address(&self, turn: usize) -> HostAndPort {
         let voters = self.shared.other_voters().into_iter();
         let mut addresses = self.shared.settings.bootstrap_servers.clone();
@@ -272,6 +274,7 @@ impl<C: LogCopy> Observer<C> {
         known.or_else(|| self.shared.voter_address(leader))
     }
 
+    /// Acts on a fetch response: truncates the log, downloads a snapshot, or appends the batches.
     async fn store(
         &mut self,
         source: &FetchSource,
@@ -360,6 +363,7 @@ impl<C: LogCopy> Observer<C> {
             .with_max_bytes(settings.fetch_bytes_max)
             .with_topics(vec![topic]);
         let id = BrokerId(settings.node_id.0);
+        // Fetch version 15 has moved the replica id into `ReplicaState` (KIP-903).
         match version {
             ..15 => request.with_replica_id(id),
             _ => request.with_replica_state(ReplicaState::default().with_replica_id(id)),

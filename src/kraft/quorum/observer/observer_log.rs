@@ -76,6 +76,8 @@ impl ObserverLog {
         self.write_snapshot_if_due()
     }
 
+    /// Truncates the log to where it agrees with the leader's, in which `epoch` ends at
+    /// `end_offset`.
     fn truncate_log(&self, epoch: i32, end_offset: i64) -> Result<(), Fault> {
         let mut log = self.shared.log.lock();
         let start = log.log_start().offset;
@@ -128,6 +130,7 @@ impl ObserverLog {
         Ok(())
     }
 
+    /// Applies the stored batches below `high_watermark` to the metadata image.
     fn apply_until(&mut self, high_watermark: i64) -> Result<(), Fault> {
         loop {
             let log = self.shared.log.lock();
@@ -187,6 +190,7 @@ impl ObserverLog {
         voters.clone()
     }
 
+    /// Moves the log start to the end of the second-newest snapshot.
     fn move_log_start(&self) -> Result<(), Fault> {
         let Shared { disk, dir, .. } = &*self.shared;
         let snapshots = snapshot::list(*disk, dir)?;

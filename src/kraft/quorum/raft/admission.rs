@@ -1,4 +1,7 @@
 //! Decides whether a request is meant for this controller and belongs to its quorum.
+//!
+//! The *origin* of a log identifies its history: an id, and the number of times that an operator
+//! has *rebuilt* the quorum. A *probe* is a pre-vote that only tests the connection.
 
 use crate::rpc::rejection::RejectedRequest;
 use crate::rpc::wire::{RequestHeader, VoterRequest};
@@ -59,6 +62,8 @@ pub(super) fn check_content(
     Ok(())
 }
 
+/// Refuses a sender whose log has another history, or predates a rebuild. Also stores the sender's
+/// number of rebuilds if it is the highest so far.
 fn check_origin(shared: &Shared, request: &VoterRequest) -> Result<(), RejectedRequest> {
     let origin = request.header().log_origin();
     let mut state = shared.voter_state.lock();

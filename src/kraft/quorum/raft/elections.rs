@@ -154,6 +154,7 @@ impl Elections {
         }
     }
 
+    /// Publishes the leader with which this voter is in contact, which may be itself.
     fn publish_live_leader(&self, facts: &VoterFacts) {
         let leader = self.role().own_response(facts, clock::now()).leader;
         let leader = (leader >= 0).then_some(NodeId(leader));
@@ -217,6 +218,7 @@ impl Elections {
         MutexGuard::map(state, |state| &mut state.role)
     }
 
+    /// Waits until the connection of the leader's last request closes; for ever if there is none.
     async fn leader_disconnected(&self) {
         let connection = self.state.lock().connection.clone();
         match connection {

@@ -83,6 +83,7 @@ pub(super) async fn fetch_when_needed(
     }
 }
 
+/// Returns when this controller must fetch: it is no voter, or has had no leader for a while.
 async fn wait_until_needed(shared: &Shared) {
     let mut voters = shared.voters.subscribe();
     let mut leader = shared.live_leader.subscribe();

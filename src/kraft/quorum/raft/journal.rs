@@ -309,6 +309,8 @@ impl QuorumJournal {
         })
     }
 
+    /// Queues the records of the controller. Those that request a change of the voters or an
+    /// upgrade of kraft.version are replaced by control records.
     fn push(&mut self, records: &[Record]) -> Result<(), NotAppended> {
         if let [Record::NoOp(record)] = records
             && let Some(voters) = control::membership_in_tags(&record.tags)
@@ -344,6 +346,7 @@ impl QuorumJournal {
         self.push_encoded(records, None)
     }
 
+    /// Queues encoded keys and values as one append. `voters` is set if they change the voters.
     fn push_encoded(
         &mut self,
         records: Vec<(Option<[u8; 4]>, Vec<u8>)>,

@@ -84,6 +84,7 @@ impl StateMachine {
         Ok(())
     }
 
+    /// Captures the current image for a snapshot, and restarts the count towards the next one.
     fn snapshot_writer(&mut self) -> SnapshotWriter {
         self.bytes_since_snapshot = 0;
         self.last_snapshot = clock::now();

@@ -172,6 +172,7 @@ impl LogStore {
         }));
     }
 
+    /// Moves the log start past `last_purged`, or replaces the whole log by a received snapshot.
     fn purge_until(&self, last_purged: EntryId) -> Result<(), Fault> {
         let mut log = self.shared.log.lock();
         let Shared { disk, dir, .. } = &*self.shared;

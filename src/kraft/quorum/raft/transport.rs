@@ -56,6 +56,7 @@ impl RaftNetworkFactory<RaftTypes> for Peers {
     }
 }
 
+/// The back-off for failed appends, which starts at `controller.quorum.retry.backoff.ms`.
 fn append_backoff(peers: &Peers) -> Backoff {
     let step = peers.shared.settings.timeouts.retry_backoff;
     Backoff::growing(step.min(RETRY_DELAY_MAX), 200, step)
@@ -68,6 +69,7 @@ pub(crate) struct VoterClient {
     /// The delay before the next append, which grows with each failed one.
     retry_delay: Duration,
     backoff: Backoff,
+    /// Signals that a voter seems to be back, which ends the delay before the next append.
     returns: watch::Receiver<()>,
     /// The directory id in the voter's last response. It is sent back with every request, like
     /// `acknowledged_offset`, so that a voter notices when it was restarted with another or an
@@ -124,6 +126,8 @@ impl VoterClient {
         })
     }
 
+    /// Sends an append after the current back-off, and records the voter's directory id and whether
+    /// it accepts fragments.
     async fn append(
         &mut self,
         request: AppendBatchesRequest,
@@ -182,6 +186,7 @@ impl VoterClient {
         response
     }
 
+    /// Sends an encoded request piece by piece, and returns the encoded response to the whole.
     async fn send_fragments(
         &mut self,
         vote: &VoteState,
@@ -228,6 +233,8 @@ impl VoterClient {
         Err(RequestError::failed("this node no longer leads"))
     }
 
+    /// Records how far the voter has the log after an append that ended with `last_entry`, and
+    /// whether it can reach this node.
     fn record_response(&mut self, response: &AppendBatchesResponse, last_entry: Option<EntryId>) {
         self.peers
             .record_way_back(self.voter, !response.cannot_reach_leader);

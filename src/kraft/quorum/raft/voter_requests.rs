@@ -1,5 +1,10 @@
 //! Executes the requests of other voters, one after the other on the quorum's thread.
 //! openraft and the log store trust their input, so nothing reaches them unchecked.
+//!
+//! A voter that may have lost its log is *passive*, and neither votes nor acknowledges, until
+//! enough others have responded. From them it learns its *lost promises*: the epochs in which it
+//! may have voted, and the records that it may have acknowledged. The *origin* of a log identifies
+//! its history, including how often an operator has *rebuilt* the quorum.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -69,6 +74,7 @@ pub(super) struct VoterRequests<'a> {
 }
 
 impl VoterRequests<'_> {
+    /// Executes the requests of other voters and stores fetched batches, until both channels close.
     pub(super) async fn serve(
         &self,
         mut queue: mpsc::Receiver<QueuedRequest>,
@@ -219,6 +225,7 @@ impl VoterRequests<'_> {
         Ok(())
     }
 
+    /// Handles an append or a heartbeat of a leader, and returns the encoded response.
     async fn append(
         &self,
         request: AppendBatchesRequest,
@@ -249,6 +256,7 @@ impl VoterRequests<'_> {
         Ok(wire::encode_response(&response))
     }
 
+    /// Checks the batches of a request and passes them to openraft.
     async fn append_entries(
         &self,
         request: &AppendBatchesRequest,
@@ -459,6 +467,7 @@ impl VoterRequests<'_> {
         }
     }
 
+    /// Stores one fragment of a large request, and executes that request once it is complete.
     async fn add_fragment(
         &self,
         fragment: &FragmentRequest,

@@ -104,6 +104,7 @@ impl MetadataCopy {
     }
 }
 
+/// The state of a `MetadataCopy` while its snapshot and segments are read.
 struct CopyReader {
     loader: MetadataLoader,
     snapshot_end: i64,
@@ -139,6 +140,7 @@ impl CopyReader {
         Ok(())
     }
 
+    /// Replays the batches after the snapshot, and notes gaps and invalid batches in `damage`.
     fn read_segments(&mut self, disk: Disk, dir: &Path) -> Result<(), Fault> {
         let files = disk.list(dir).context("list", dir)?;
         let offsets = files.iter().map(|it| offset_in_file_name(&it.name, "log"));

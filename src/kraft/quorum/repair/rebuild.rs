@@ -84,6 +84,7 @@ impl Rebuild<'_> {
         )
     }
 
+    /// The highest value among the chosen copy and the replaced ones.
     fn highest<T: Ord>(&self, value: impl Fn(&MetadataCopy) -> T) -> T {
         let replaced = self.replaced.iter().map(|copy| value(copy));
         replaced.fold(value(self.chosen), T::max)

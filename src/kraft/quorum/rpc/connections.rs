@@ -69,6 +69,8 @@ impl VoterConnections {
         }
     }
 
+    /// Sends a request to the current address of a voter. After a failure, the next request tries
+    /// another of its addresses.
     async fn send(
         self,
         voter: NodeId,

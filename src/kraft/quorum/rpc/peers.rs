@@ -234,7 +234,9 @@ impl Peers {
         self.activities.lock().insert(voter, activity);
     }
 
-    /// Sends an encoded request that makes the receiver process `work_bytes`.
+    /// Sends an encoded request, and records the result in the activity of the voter. `work_bytes`
+    /// is how much the receiver must process, which extends the timeout. `check` can reject the
+    /// decoded response.
     pub(crate) async fn send<T: Field>(
         &self,
         voter: NodeId,

@@ -13,6 +13,7 @@ const LOGGER: &str = "barnabas::quorum::rpc::rejection";
 
 /// A sender repeats its request many times a second, so a reason is logged only this often.
 const REPEAT_AFTER: Duration = Duration::from_secs(60);
+/// The most rejections that are remembered to suppress repeated log lines.
 const REMEMBERED_MAX: usize = 16;
 
 /// The reason why a request of another voter is rejected.

@@ -144,10 +144,12 @@ pub(crate) fn control_batch(records: &[([u8; 4], Vec<u8>)], now_ms: i64) -> Vec<
 
 /// Sets the base offset and leader epoch of an encoded batch, which its checksum does not cover.
 pub(crate) fn set_offset_and_epoch(batch: &mut [u8], base_offset: i64, epoch: i32) {
+    // The base offset is in bytes 0 to 7. The leader epoch follows the 4 bytes of the length.
     batch[..8].copy_from_slice(&base_offset.to_be_bytes());
     batch[12..16].copy_from_slice(&epoch.to_be_bytes());
 }
 
+/// The voters that a batch records, if it changes them.
 pub(crate) fn membership_in(batch: &Batch<'_>) -> Option<Members> {
     // Only a batch with a single record can contain the NoOpRecord with the membership.
     if !batch.header.is_control() && batch.header.records_count != 1 {

@@ -74,6 +74,7 @@ pub(crate) struct MetadataLog {
     retained_from: i64,
     segments: Vec<MetadataSegment>,
     log_start: LogStart,
+    /// The batches from the log start on, in the order of their Raft indexes.
     positions: VecDeque<BatchPosition>,
     epochs: Vec<EpochStart>,
     end_offset: i64,
@@ -120,6 +121,7 @@ impl MetadataLog {
         Ok(log)
     }
 
+    /// Records the sizes and leader epochs of segments before the log start, without reading them.
     fn archive_segments(&mut self, offsets: impl Iterator<Item = i64>) -> Result<(), Fault> {
         let disk = self.config.disk;
         let dir = &self.config.dir;
@@ -164,6 +166,7 @@ impl MetadataLog {
         Ok(valid == whole)
     }
 
+    /// The base offset and the lowest leader epoch that the next batch may have.
     fn next_batch(&self) -> ExpectedBatch {
         ExpectedBatch {
             offset: self.end_offset,
@@ -236,6 +239,7 @@ impl MetadataLog {
         self.log_start = log_start;
     }
 
+    /// Drops the positions of the batches before `offset`, and returns their number.
     fn forget_batches_before(&mut self, offset: i64) -> usize {
         let batches = &mut self.positions;
         let removed = batches.partition_point(|batch| batch.base_offset < offset);
@@ -498,6 +502,7 @@ impl MetadataLog {
         }
     }
 
+    /// The offset after the batch with this Raft index, which may be just before the log start.
     pub(crate) fn end_offset_of(&self, index: u64) -> Option<i64> {
         if index + 1 == self.log_start.index {
             return Some(self.log_start.offset);
@@ -584,6 +589,7 @@ impl MetadataLog {
         if self.end_offset == 0 {
             return Ok(());
         }
+        // The format is the version (1), the CRC-32C of the rest, and the number of producers (0).
         let none = 0i32.to_be_bytes();
         let mut content = Vec::with_capacity(10);
         content.put_i16(1);
@@ -656,10 +662,12 @@ fn parse_epoch_checkpoint(text: &str) -> Vec<EpochStart> {
             offset: start.parse().ok()?,
         })
     };
+    // The first two lines are the version and the number of entries.
     let entries: Option<_> = text.lines().skip(2).map(entry).collect();
     entries.unwrap_or_default()
 }
 
+/// The position that a batch gets when it is appended to this segment.
 fn position_at_end(segment: &MetadataSegment, header: &BatchHeader) -> BatchPosition {
     BatchPosition {
         segment_offset: segment.base_offset,
@@ -672,6 +680,7 @@ fn position_at_end(segment: &MetadataSegment, header: &BatchHeader) -> BatchPosi
     }
 }
 
+/// Splits the bytes of the adjacent batches `run` into one item of `into` for each.
 fn split_batches(
     run: &[BatchPosition],
     mut bytes: BytesMut,

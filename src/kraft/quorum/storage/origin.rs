@@ -21,12 +21,14 @@ impl LogOrigin {
     pub(crate) fn of_first_batch(checksum: u32) -> Self {
         Self {
             rebuilds: 0,
+            // Bit 32 keeps the id from being zero, which means unknown.
             id: 1 << 32 | i64::from(checksum),
         }
     }
 
     /// A new origin for a log of which no other voter has a copy.
     pub(crate) fn unique(rebuilds: i32, random: [u8; 16]) -> Self {
+        // The lowest bit keeps the id from being zero, which means unknown.
         let id = i64::from_be_bytes(*random.last_chunk().expect("16 bytes contain 8")) | 1;
         Self { rebuilds, id }
     }

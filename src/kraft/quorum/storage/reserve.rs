@@ -25,6 +25,7 @@ pub(crate) fn with_reserve<T>(
     }
 }
 
+/// Restores the reserve in `dir` after writes have used it.
 pub(crate) fn refill(disk: Disk, dir: &Path) {
     reserve::refill(disk, &dir.join(FILE));
 }

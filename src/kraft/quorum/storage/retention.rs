@@ -53,7 +53,8 @@ pub(crate) fn delete_expired(
     log.lock().delete_segments_before(ids[first].end_offset)
 }
 
-/// Returns the position of the oldest snapshot to keep.
+/// Returns the position in `snapshots` of the oldest one to keep. `age_ms` returns the age of the
+/// snapshot at a position.
 fn first_retained_snapshot(
     retention: Retention,
     snapshots: &[FileSize],

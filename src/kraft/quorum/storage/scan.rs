@@ -158,6 +158,7 @@ impl<'a> FileWindow<'a> {
 
     /// Returns the batch at `position` if its length is plausible, without verifying the checksum.
     fn batch_at(&mut self, position: u64) -> io::Result<Option<Batch<'_>>> {
+        // The first attempt needs only the header, which has the length of the whole batch.
         let mut need = WINDOW.min(64);
         loop {
             let bytes = self.bytes_at(position, need)?;
@@ -177,6 +178,7 @@ impl<'a> FileWindow<'a> {
 
     /// Checks only the magic byte (2) of a possible batch at `position`, as a cheap first test.
     fn may_be_batch_at(&mut self, position: u64) -> io::Result<bool> {
+        // The magic byte follows the base offset (8 bytes), the length (4) and the epoch (4).
         Ok(self.bytes_at(position, 17)?.get(16) == Some(&2))
     }
 

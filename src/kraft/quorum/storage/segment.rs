@@ -174,6 +174,7 @@ struct IndexFile {
     path: PathBuf,
     file: File,
     content: Vec<u8>,
+    /// The number of bytes of `content` that are in the file.
     written: usize,
 }
 

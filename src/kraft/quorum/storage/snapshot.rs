@@ -239,6 +239,7 @@ fn write_part(
     Ok(part)
 }
 
+/// The keys and values of the control records in the first batch of a snapshot.
 fn header_records(values: &SnapshotHeader) -> Vec<([u8; 4], Vec<u8>)> {
     let header = ControlRecord::SnapshotHeader {
         last_contained_log_timestamp: values.last_timestamp,

@@ -106,6 +106,7 @@ struct LogSummary {
     recorded: Option<VoterIds>,
     /// The epoch and the voters of the newest LeaderChange record.
     newest_leader: Option<(i32, VoterIds)>,
+    /// The voters that any LeaderChange record names.
     of_all_leaders: VoterIds,
     registered: VoterIds,
 }

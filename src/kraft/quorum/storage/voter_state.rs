@@ -6,6 +6,10 @@
 //!   it may have lost records or votes, and has not yet copied all committed records from a leader.
 //! - `quorum-committed` has a committed offset and its checksum. It is not synced, because any
 //!   earlier value is true as well.
+//!
+//! The *origin* identifies the history of a log, including how often an operator has rebuilt the
+//! quorum. A controller is *bound* to its directory if it counts as a voter only where the log
+//! names that directory id, and not by its node id alone.
 
 use std::path::{Path, PathBuf};
 
@@ -73,6 +77,7 @@ impl VoterFile {
 /// The state of this voter. A single voter and a broker store nothing.
 #[derive(Debug, Default)]
 pub(crate) struct VoterState {
+    /// `None` for a single voter and for a broker.
     files: Option<Files>,
     stored: VoterFile,
     /// Known once enough other voters have responded to this process, and only while catching up.
@@ -128,6 +133,8 @@ impl VoterState {
         Ok(state)
     }
 
+    /// Opens the state files, and marks the voter as catching up if its log is empty or has lost
+    /// committed records.
     fn open_files(
         settings: &Settings,
         disk: Disk,
@@ -345,6 +352,7 @@ impl VoterState {
         })
     }
 
+    /// Writes and syncs `quorum-voter` if `next` differs. Without files, `next` is ignored.
     fn store(&mut self, next: VoterFile) -> Result<(), Fault> {
         if let Some(files) = self.files.as_ref().filter(|_| next != self.stored) {
             next.write(files.disk, &files.dir)?;
