@@ -6,10 +6,12 @@ use barnabas_os::random;
 /// The values that decide when the log starts a new segment, and when it adds an index entry.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct ActiveSegmentState {
+    /// The bytes appended since the last index entry, which `index.interval.bytes` limits.
     pub(super) bytes_since_index: u64,
     /// The largest timestamp of the first batch, once it was read.
     pub(super) first_timestamp: Option<i64>,
     pub(super) created_ms: i64,
+    /// A random time that is subtracted from `segment.ms`, so that logs do not all roll at once.
     pub(super) jitter_ms: i64,
     /// Whether anything was appended since the last check for idle files.
     pub(super) had_appends: bool,

@@ -142,6 +142,8 @@ fn list_in(
     Ok((!batches.is_empty()).then_some(BatchList { file, batches }))
 }
 
+/// Lists batches from the positions that the segment keeps in memory. Adds nothing if the range
+/// starts before them.
 fn list_recent(segment: &Segment, range: &BatchRange, list: &mut Vec<ListedBatch>) {
     segment.with_recent_batches(|recent| {
         for (offsets, bytes) in recent.iter_from(range.offsets.start) {
@@ -208,6 +210,8 @@ fn list_headers(
     Ok(producers)
 }
 
+/// Sets `is_aborted` for the batches of aborted transactions. `producers` has an entry for each
+/// batch: its producer id if the batch is transactional.
 fn mark_aborted(
     segments: &[Arc<Segment>],
     producers: &[Option<i64>],

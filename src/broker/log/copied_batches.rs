@@ -142,6 +142,7 @@ impl Log {
         Ok(rolled)
     }
 
+    /// Writes one batch of the leader unchanged. Returns whether a new segment was started for it.
     fn write_fetched_batch(
         &mut self,
         batch: &AnyBatch<'_>,

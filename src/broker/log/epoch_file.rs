@@ -166,6 +166,7 @@ impl Log {
         with_suffix(&self.dir.join(LEADER_EPOCHS), ".tmp")
     }
 
+    /// The leader epochs without those that start at the log end, and so have no records yet.
     fn epochs_with_records(&self) -> LeaderEpochs {
         let mut epochs = self.epochs.clone();
         epochs.truncate_from_end(self.log_end_offset());

@@ -1,5 +1,7 @@
 //! Batches from remote storage in the files of a segment, so that they are read like those of a
 //! log.
+//!
+//! Such a temporary segment is called an *excerpt*.
 
 use std::ops::Range;
 use std::path::{Path, PathBuf};
@@ -16,6 +18,7 @@ use barnabas_protocol::records::any_batch::AnyBatches;
 
 /// The distance between two entries of the indexes. A search reads this much from the page cache.
 const INDEX_INTERVAL_BYTES: usize = 16 << 10;
+/// The size of an entry of the time index, which is larger than one of the offset index.
 const INDEX_ENTRY_BYTES_MAX: usize = 12;
 
 /// A directory for excerpts, whose files share the limit of open files with the logs.
@@ -66,6 +69,7 @@ impl ExcerptDir {
 }
 
 impl Excerpt {
+    /// Writes the batches to the empty segment, and builds its three indexes.
     fn fill(&self, batches: &[u8], aborted: &[AbortedTxn]) -> Result<(), Fault> {
         let segment = &self.segment;
         segment.create_files()?;

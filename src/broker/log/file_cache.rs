@@ -1,6 +1,6 @@
 //! A cache that limits the number of open files, so that logs leave descriptors for connections. A
-//! limited number of files stay open while they are written to. Other files are opened when they
-//! are used, and kept open in a limited number of slots.
+//! limited number of files are *pinned*: they stay open while they are written to. Other files are
+//! opened when they are used, and kept open in a limited number of slots.
 //!
 //! The disk frees the space of a deleted file only when the file is closed everywhere. So a slot
 //! belongs to the [`LazyFile`] that fills it: a file is open only until its `LazyFile` is dropped
@@ -98,6 +98,7 @@ pub(crate) struct FileCache {
     slots: Mutex<Slots>,
 }
 
+/// The open files that are not pinned. When all slots are filled, they are reused in turn.
 #[derive(Debug)]
 struct Slots {
     capacity: usize,
@@ -142,6 +143,7 @@ impl FileCache {
         self.disk
     }
 
+    /// Puts an open file into a slot, which may evict other files.
     fn insert(&self, file: Arc<File>) -> CachedFile {
         let reference = Arc::downgrade(&file);
         let is_reserved = Shortage::shown_by(&file) != Shortage::None;
@@ -168,6 +170,7 @@ impl FileCache {
             .is_ok()
     }
 
+    /// Whether responses keep so many evicted files open that no response may open a second file.
     fn has_too_many_evicted(&self) -> bool {
         let evicted = &mut self.slots.lock().evicted;
 
@@ -259,7 +262,9 @@ pub(crate) struct LazyFile {
 #[derive(Debug)]
 struct FileState {
     path: PathBuf,
+    /// The open file, if it is pinned for writing.
     pinned: Option<Arc<File>>,
+    /// The slot that the file was last put into. Another file may have taken it since.
     cached: Option<CachedFile>,
 }
 
@@ -294,6 +299,7 @@ impl LazyFile {
         self.state.lock().path.clone()
     }
 
+    /// Returns the path, with a guard that keeps the file from being renamed.
     fn lock_path(&self) -> (MutexGuard<'_, ()>, PathBuf) {
         (self.path_in_use.lock(), self.path())
     }
@@ -324,8 +330,9 @@ impl LazyFile {
         Ok(file)
     }
 
-    /// Opens the file for a response. Fails like a process without descriptors if its client would
-    /// hold one of the last, which the quorum needs.
+    /// Opens the file for a response. Fails with `EMFILE` if the file got one of the last
+    /// descriptors of the process. The quorum needs those, and a response keeps its file open until
+    /// the client has read it.
     pub(crate) fn open_for_response(&self) -> Result<Arc<File>, Fault> {
         let file = self.open_for_reading()?;
         if Shortage::shown_by(&file) < Shortage::Critical {

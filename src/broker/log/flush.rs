@@ -2,7 +2,9 @@
 //!
 //! A flush starts and finishes with the mutex locked; the `fsync` calls between run without it.
 //! Only a successful flush raises the recovery point, and never above a truncation that happened
-//! meanwhile. A flush can also create a resume point for a later recovery.
+//! meanwhile. A flush can also create a resume point for a later recovery: a producer snapshot
+//! inside a segment, below which the batches and the indexes are durable, so that a recovery can
+//! start there.
 
 use std::io;
 use std::sync::Arc;
@@ -17,6 +19,7 @@ use super::resume_points::LogPosition;
 use barnabas_base::invariant::Invariant;
 
 impl Log {
+    /// Writes the producer state as the snapshot at `offset`. The next flush syncs the file.
     pub(super) fn write_snapshot(&mut self, offset: i64) -> Result<(), Fault> {
         let disk = self.cache.disk();
         let producers = self.producers.stored_producers();
@@ -230,6 +233,7 @@ impl Log {
         Ok(())
     }
 
+    /// Deletes the producer snapshot that stores a resume point.
     fn remove_resume_point(&self, resume_point: LogPosition) -> Result<(), Fault> {
         let offset = resume_point.offset;
         if self.segments.iter().any(|one| one.base_offset == offset) {

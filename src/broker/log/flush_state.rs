@@ -1,4 +1,7 @@
 //! Which parts of a log are durable, and the files that a flush has to sync.
+//!
+//! A *resume point* is a position inside a segment from which a recovery can start, because the
+//! batches and the indexes below it are durable (see `resume_points.rs`).
 
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
@@ -69,6 +72,7 @@ pub(super) struct FlushState {
 /// [`Flush::sync`] runs in between without that lock.
 #[derive(Debug)]
 pub struct Flush {
+    /// The files of the active segment that need a sync, each with a path for error messages.
     active_files: Vec<(PathBuf, Arc<File>)>,
     /// The log end when the flush started.
     pub(super) log_end: LogPosition,
@@ -77,9 +81,13 @@ pub struct Flush {
     /// In the order of their offsets.
     closed_segments: Vec<Arc<Segment>>,
     snapshots: Vec<PathBuf>,
+    /// The partition directory, if it needs a sync because files were created or deleted.
     pub(super) dir: Option<PathBuf>,
     cache: Arc<FileCache>,
+    /// The value of `FlushState::change_count` when the flush started.
     change_count: u64,
+    /// The value of `FlushState::generation` when the flush started. A flush whose generation is
+    /// outdated does not raise the recovery point.
     pub(super) generation: u64,
 }
 
@@ -211,6 +219,7 @@ impl FlushState {
         }
     }
 
+    /// Collects the files that must be synced to make the log durable up to `log_end`.
     pub(super) fn begin(
         &self,
         active: &Segment,

@@ -5,10 +5,11 @@ use parking_lot::Mutex;
 
 use barnabas_protocol::records::record::BadRecord;
 
+/// The decompressed size up to which any number of threads may read batches at the same time.
 const USUAL_BYTES_MAX: u64 = 2 << 20;
 
 /// Calls `read` with a low limit for the decompressed size, and again with `limit` if that was too
-/// low.
+/// low. The second call holds a lock that the whole process shares.
 pub(crate) fn read_in_turn<T>(
     limit: u64,
     mut read: impl FnMut(u64) -> Result<T, BadRecord>,

@@ -10,9 +10,10 @@ use barnabas_os::disk::Disk;
 
 /// The suffix of files scheduled for deletion. They are removed at the latest at the next start.
 pub(crate) const DELETED: &str = ".deleted";
-/// The directory of tiered storage. Apache Kafka takes every other name for that of a partition.
+/// The directory of tiered storage. It has Kafka's name, because Apache Kafka treats a directory
+/// with any other name as a partition.
 pub(crate) const REMOTE_CACHE_DIR: &str = "remote-log-index-cache";
-/// The file in that directory which holds space for the list of remote segments.
+/// The file in that directory which reserves disk space for appends to `__remote_log_metadata`.
 pub(crate) const RESERVE: &str = "reserve";
 /// The suffix of files of an unfinished compaction. They are removed at the next start.
 pub(crate) const CLEANED: &str = ".cleaned";
@@ -113,6 +114,7 @@ impl FileName {
     }
 }
 
+/// Parses a name such as `00000000000000000042.log` into its offset and its type.
 fn parse_live(name: &str) -> Option<(i64, SegmentFile)> {
     let (digits, suffix) = name.split_once('.')?;
     let kind = SegmentFile::ALL
@@ -152,6 +154,7 @@ impl PartitionDirName {
     }
 }
 
+/// Whether a name that ends with `suffix` has the form `TOPIC-PARTITION.ID` before it.
 fn is_marked(name: &str, suffix: &str) -> bool {
     let stem = &name[..name.len() - suffix.len()];
     stem.rsplit_once('.')

@@ -46,12 +46,15 @@ const SILENCE_MIN_MS: i64 = 30 * 60_000;
 /// The largest size of a control batch that is parsed as a transaction marker.
 const MARKER_BYTES_MAX: u64 = 1 << 16;
 
+/// The writable side of the log of one partition.
 #[derive(Debug)]
 pub struct Log {
     pub(super) partition: TopicPartition,
     pub(super) dir: PathBuf,
     pub(super) cache: Arc<FileCache>,
+    /// The offsets, segments and options that readers see without locking the log.
     pub(super) shared: Arc<SharedState>,
+    /// All segments, oldest first. There is always at least one, and the last is the active one.
     pub(super) segments: Vec<Arc<Segment>>,
     pub(super) producers: Producers,
     pub(super) epochs: LeaderEpochs,
@@ -135,6 +138,7 @@ impl AppendContext {
     }
 }
 
+/// The result of a successful append.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct LogAppendInfo {
     pub first_offset: i64,
@@ -176,6 +180,7 @@ impl From<Rejection> for AppendError {
 #[derive(Debug)]
 pub struct DeletedFiles {
     segments: Vec<Arc<Segment>>,
+    /// The producer snapshots of these segments.
     others: Vec<PathBuf>,
     cache: Arc<FileCache>,
 }
@@ -436,7 +441,8 @@ impl Log {
         }
     }
 
-    /// Frees a part of the reserve if this log may use it, and a write has lacked space.
+    /// Frees a part of the reserve, a file that holds disk space for emergencies, if `fault` is a
+    /// full disk and this log may use the reserve. Returns whether the write should be repeated.
     fn makes_space_for(&self, fault: &Fault, spending: &mut Spending) -> bool {
         fault.is_disk_full()
             && self.config().uses_reserve
@@ -448,6 +454,8 @@ impl Log {
             )
     }
 
+    /// Makes one attempt to write a batch, whose bytes are the concatenation of `pieces`. Returns
+    /// whether a new segment was started for it.
     fn try_write_batch(
         &mut self,
         header: &BatchHeader,

@@ -1,4 +1,5 @@
-//! The two starts of a log whose oldest segments are only in remote storage.
+//! The two start offsets of a log whose oldest segments are only in remote storage: its log start
+//! offset, and the first offset that is on the local disk.
 //!
 //! An empty file, the *mark*, has both starts in its name: `START-LOCAL_START.tiered`. It is
 //! renamed before any segment is removed, so it needs no space on a full disk, and a recovery can

@@ -58,6 +58,7 @@ pub(super) struct SharedState {
     /// Completed transactions whose marker may not be replicated yet: first offset to the offset of
     /// the marker.
     unreplicated_txns: Mutex<BTreeMap<i64, i64>>,
+    /// The length of `unreplicated_txns`, so that readers need not lock an empty map.
     unreplicated_txn_count: AtomicUsize,
     segments: RwLock<Arc<[Arc<Segment>]>>,
     epochs: RwLock<Arc<LeaderEpochs>>,
@@ -98,6 +99,7 @@ impl ReadRange {
     }
 }
 
+/// Where the records of a `ReadRange` are, or why there are none.
 #[derive(Clone, Debug)]
 pub enum LookupResult {
     Slice(LogSlice),
@@ -119,6 +121,7 @@ pub struct LogSlice {
     pub position: u64,
     pub len: usize,
     pub segment_base_offset: i64,
+    /// Identifies the segment, to detect that compaction has replaced it since the lookup.
     segment_id: u64,
     /// The offset that the read was limited to.
     end_offset: i64,
@@ -508,7 +511,7 @@ impl LogReader {
         }
     }
 
-    /// The same, also below the log start offset as far as the segments still reach.
+    /// Like `locate`, but also finds records below the log start offset whose segment still exists.
     pub fn locate_on_disk(&self, range: &ReadRange) -> Result<LookupResult, Fault> {
         self.with_current_segments(|segments| self.locate_in(segments, range))
     }
@@ -522,6 +525,8 @@ impl LogReader {
         }
     }
 
+    /// Finds the first batch that reaches `range.offset` in `segments`, and returns the bytes from
+    /// there on. The result never spans more than one segment.
     fn locate_in(
         &self,
         segments: &[Arc<Segment>],
@@ -554,6 +559,7 @@ impl LogReader {
         Ok(LookupResult::Empty)
     }
 
+    /// Returns the segments to search, or as `Err` the result of a read that needs no search.
     fn check_range(&self, range: &ReadRange) -> Result<Arc<[Arc<Segment>]>, LookupResult> {
         if range.offset < self.log_start_offset() || range.offset > self.log_end_offset() {
             return Err(LookupResult::OutOfRange);
@@ -732,7 +738,8 @@ fn find_record_by_time(
 }
 
 /// Calls `visit` with the offset and timestamp of each record of a batch. The records are not
-/// collected, because a stored batch may be very large when decompressed.
+/// collected, because a stored batch may be very large when decompressed. `limit` is the maximum
+/// decompressed size in bytes.
 fn walk_times(
     found: &ScannedBatch,
     bytes: &[u8],

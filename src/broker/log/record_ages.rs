@@ -26,6 +26,7 @@ static PARTITIONS: Mutex<BTreeMap<TopicPartition, Runs>> = Mutex::new(BTreeMap::
 #[derive(Debug, Default)]
 pub struct RecordAges(Option<Snapshot>);
 
+/// What is needed to age the records below `end_offset`. It exists only after a jump of the clock.
 #[derive(Debug)]
 struct Snapshot {
     end_offset: i64,
@@ -88,6 +89,7 @@ impl Runs {
         self.0.iter().rfind(fits).map_or(0, |it| it.jumps_ms)
     }
 
+    /// Adds a run, unless an existing one already gives its records the same sum of jumps.
     fn add(&mut self, run: Run) {
         if self.jumps_before_ms(Some(run.epoch), run.first_offset) != run.jumps_ms {
             self.0.push(run);

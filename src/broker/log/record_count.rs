@@ -44,6 +44,8 @@ impl LogReader {
         })
     }
 
+    /// The number of records of a batch that lie within `offsets`. It is an upper bound if the
+    /// records would have to be read and cannot be decoded.
     fn count_in_batch(
         &self,
         scan: &mut BatchScanner,

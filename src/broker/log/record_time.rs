@@ -43,6 +43,8 @@ impl LogReader {
     }
 }
 
+/// Estimates the timestamp at `offset` by interpolating between the first and the largest timestamp
+/// of its batch.
 fn timestamp_in_batch(batch: &ScannedBatch, offset: i64) -> i64 {
     let last = batch.max_timestamp;
     // Compaction may have replaced the first timestamp by a later time, the delete horizon.

@@ -1,7 +1,8 @@
 //! A log whose oldest segments are only in remote storage (KIP-405).
 //!
 //! Such a log begins below its first segment, and keeps its leader epochs from that beginning on.
-//! `mark` has the file that records this.
+//! Its *mark*, an empty file, has the log start offset and the first local offset in its name (see
+//! `mark.rs`).
 
 use std::sync::Arc;
 
@@ -80,6 +81,7 @@ impl Log {
         self.store_mark(LocalStart(self.segments[0].base_offset))
     }
 
+    /// Durably stores the current log start offset and `local_start` in the mark.
     pub(super) fn store_mark(&mut self, local_start: LocalStart) -> Result<(), Fault> {
         self.replace_mark(Mark {
             log_start: self.log_start_offset(),
@@ -107,6 +109,7 @@ impl Log {
         }
     }
 
+    /// Creates or renames the mark, and syncs the directory.
     fn replace_mark(&mut self, new: Mark) -> Result<(), Fault> {
         let disk = self.cache.disk();
         let path = new.path(&self.dir);
@@ -148,8 +151,8 @@ impl Log {
             return self.mark_deleted(Vec::new());
         }
         self.is_modified = true;
-        // A full disk needs the deletion more than these files. The epochs of a closed segment were
-        // stored when it was closed.
+        // If the next two files cannot be written on a full disk, the deletion goes ahead, because
+        // it frees space. The epochs of a closed segment were stored when it was closed.
         let unless_full = |written: Result<(), Fault>| {
             written.or_else(|it| if it.is_transient() { Ok(()) } else { Err(it) })
         };
@@ -218,6 +221,8 @@ impl Log {
         }
     }
 
+    /// Moves the end of an empty log to `history.end_offset`, and gives it the leader epochs and
+    /// the producers of the records that it skips.
     fn skip_history(&mut self, history: &History, now_ms: i64) -> Result<(), Fault> {
         let log_start = history.log_start;
         let end = history.end_offset;

@@ -125,6 +125,7 @@ pub fn plan_retention(
     }
 }
 
+/// Applies the retention rules one after the other to the oldest segments that remain.
 struct Planner<'a> {
     remaining: &'a [SegmentStats],
     status: LogStatus,
@@ -132,8 +133,8 @@ struct Planner<'a> {
 }
 
 impl Planner<'_> {
-    /// Moves segments from the front to the deleted ones while `is_expired` accepts them and
-    /// their deletion is allowed.
+    /// Moves segments from the front to the deleted ones while `is_expired` accepts them and their
+    /// deletion is allowed. The second argument of `is_expired` is true for the active segment.
     fn take_while(
         &mut self,
         reason: DeletionReason,

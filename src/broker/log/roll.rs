@@ -156,6 +156,8 @@ impl Log {
         self.roll_with(self.log_end_offset(), now_ms, OldSegment::Goes)
     }
 
+    /// Performs a roll. `fate` is whether the closed segment stays in the log, and so needs
+    /// complete files.
     fn roll_with(&mut self, base_offset: i64, now_ms: i64, fate: OldSegment) -> Result<(), Fault> {
         let config = self.config();
         self.is_modified = true;
@@ -215,6 +217,8 @@ impl Log {
         Ok(())
     }
 
+    /// Creates the files of the new segment. If the old one stays, it also completes the indexes of
+    /// that segment, and writes the producer snapshot between the two.
     fn start_segment(
         &mut self,
         old: &Segment,

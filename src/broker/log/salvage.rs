@@ -70,6 +70,7 @@ pub struct Tail {
     offset: i64,
     segments: Vec<Arc<Segment>>,
     log_dir: PathBuf,
+    /// The name of the directory for the copy.
     stray_name: String,
 }
 
@@ -106,6 +107,7 @@ impl Tail {
     }
 }
 
+/// Copies the batches of a segment from `offset` on to a new segment file in `dir`.
 fn copy_from(segment: &Segment, offset: i64, dir: &Path) -> Result<(), Fault> {
     let Some(first) = segment.locate_batch(offset)? else {
         return Ok(());

@@ -24,6 +24,7 @@ const RECORD_ERRORS_MAX: usize = 10_000;
 
 /// The size limit of decompressed records for clients, whose lengths are signed 32-bit integers.
 const READ_BYTES_MAX: u64 = i32::MAX as u64;
+/// The largest Zstandard window, which a decoder keeps in memory even if it reads a stream.
 const ZSTD_WINDOW_BYTES_MAX: u64 = 128 << 20;
 
 #[derive(Clone, Copy, Debug)]
@@ -135,6 +136,7 @@ pub fn validate_if_small(
     }
 }
 
+/// Validates a batch, and treats records above `inflated_bytes` after decompression as unreadable.
 fn validate_within(
     records: &Bytes,
     context: &ValidationContext<'_>,
@@ -173,6 +175,7 @@ pub fn validate_in_place<'a>(
     (!checked.has_gaps).then(|| keep_records(&batch, checked.max_timestamp, context))
 }
 
+/// Checks size, checksum, header and records, without changing the batch.
 fn check_batch(
     batch: &Batch<'_>,
     context: &ValidationContext<'_>,
@@ -184,6 +187,8 @@ fn check_batch(
     check_records(batch, context, limit)
 }
 
+/// Checks the size that the batch will have in the log against `max.message.bytes` and
+/// `segment.bytes`.
 fn check_stored_size(records_len: usize, context: &ValidationContext<'_>) -> Result<(), Rejection> {
     if HEADER_LEN + records_len > context.config.max_message_bytes {
         return Err(too_large(HEADER_LEN + records_len, context));
@@ -346,6 +351,8 @@ impl RecordErrors {
         }
     }
 
+    /// Adds an error if a timestamp is further from the current time than
+    /// `message.timestamp.before.max.ms` or `message.timestamp.after.max.ms` allow.
     fn check_range(
         &mut self,
         timestamp: i64,
@@ -465,6 +472,7 @@ fn keep_records<'a>(
     }
 }
 
+/// Rebuilds a batch with the given codec, and numbers its records from 0.
 fn recompress(
     batch: &Batch<'_>,
     compression: Compression,

@@ -155,6 +155,7 @@ fn first_timestamps(dirty: &[ClosedSegment]) -> impl Iterator<Item = i64> {
     firsts.filter(|first| *first > 0)
 }
 
+/// The time since the oldest dirty segment exceeded `max.compaction.lag.ms`, or 0 if none has.
 fn delay_ms(dirty: &[ClosedSegment], config: CompactionConfig, now_ms: i64) -> i64 {
     let clean_until = now_ms.saturating_sub(config.max_lag_ms.max(0));
     let earliest = first_timestamps(dirty).min().unwrap_or(i64::MAX);

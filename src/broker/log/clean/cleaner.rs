@@ -8,6 +8,9 @@
 //!
 //! The log is locked only while files are created or renamed. [`super::cleanable`] decides which
 //! part of a log is compacted.
+//!
+//! The *dirty* part of a log has not been compacted yet. The *delete horizon* of a batch is the
+//! time from which its tombstones, or its transaction marker, may be removed.
 
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
@@ -255,6 +258,7 @@ fn segment_sizes(segment: &Segment) -> SegmentSizes {
     SegmentSizes {
         base_offset: segment.base_offset,
         size: segment.size(),
+        // An entry has 8 bytes in the offset index, and 12 in the time index.
         offset_index_bytes: segment.offset_index.len() as u64 * 8,
         time_index_bytes: segment.time_index.len() as u64 * 12,
     }
@@ -296,10 +300,12 @@ fn build_offset_map(
     Ok(map)
 }
 
+/// The state of the first pass of a compaction, which fills the offset map.
 struct OffsetMapBuilder<'a> {
     map: &'a mut OffsetMap,
     txns: &'a mut CleanedTxns,
     stats: &'a mut CompactionStats,
+    /// The first dirty offset. The keys of earlier records stay out of the map.
     start: i64,
     record_bytes_max: u64,
 }
@@ -332,6 +338,7 @@ impl OffsetMapBuilder<'_> {
         Ok(true)
     }
 
+    /// Adds the keys of one batch to the offset map. Returns false if the map became full.
     fn batch(
         &mut self,
         segment: &Segment,
@@ -372,6 +379,7 @@ impl OffsetMapBuilder<'_> {
         Ok(true)
     }
 
+    /// Adds the keys of a batch in format 0 or 1. Returns false if the map became full.
     fn legacy_batch(
         &mut self,
         segment: &Segment,
@@ -414,6 +422,7 @@ struct SegmentCleaner<'a> {
     expired_until_ms: i64,
     delete_retention_ms: i64,
     record_bytes_max: u64,
+    /// The delete horizon for the batches that get one in this compaction.
     new_horizon_ms: i64,
     /// The end of the compacted part. The batch before it is kept at least as a header, to preserve
     /// the log end offset.
@@ -485,6 +494,8 @@ fn clean_group(
     Ok(())
 }
 
+/// Writes what compaction keeps of the segments in `group` to the new segment `cleaned`. `next` is
+/// the base offset of the segment after the group.
 fn write_group(
     job: &mut CleaningJob<'_>,
     round: &mut SegmentCleaner<'_>,
@@ -650,6 +661,8 @@ impl SegmentCleaner<'_> {
         Ok(bytes.len() as u64)
     }
 
+    /// Decides what happens to a batch as a whole. It also updates the state of transactions, and
+    /// adds an aborted transaction to the index of the new segment if its marker is kept.
     fn retention_of_batch(
         &mut self,
         batch: &Batch<'_>,
@@ -706,6 +719,8 @@ impl SegmentCleaner<'_> {
 }
 
 /// Whether compaction keeps a record: it is the newest of its key, and not an expired tombstone.
+/// `is_needed` is false for such a tombstone. `keyless` counts the records that are removed because
+/// they have no key.
 fn is_record_retained(
     map: &OffsetMap,
     keyless: &mut u64,
@@ -758,6 +773,7 @@ fn records_fault(segment: &Segment, found: &ScannedBatch, source: BadRecord) -> 
     }
 }
 
+/// Describes a batch that is copied unchanged, for the indexes of the new segment.
 fn appending(found: &ScannedBatch) -> AppendedBatch {
     AppendedBatch {
         base_offset: found.base_offset,
@@ -767,6 +783,7 @@ fn appending(found: &ScannedBatch) -> AppendedBatch {
     }
 }
 
+/// Writes batches to a new segment through a buffer, and builds its offset and time indexes.
 struct SegmentWriter<'a> {
     segment: &'a Segment,
     file: Arc<File>,

@@ -17,7 +17,9 @@ const SLOT_BYTES: u64 = 24;
 pub(crate) struct OffsetMap {
     slots: Vec<OffsetMapSlot>,
     keys: usize,
+    /// The number of keys at which the map counts as full.
     keys_max: usize,
+    /// One hasher for each 64-bit half of the hash.
     hashers: [RandomState; 2],
     latest_offset: i64,
 }

@@ -50,7 +50,8 @@ pub(crate) fn filter_legacy_batch(
     })
 }
 
-/// Validates offset and timestamp of a message and returns its offset relative to `base`.
+/// Validates offset and timestamp of a message and returns its offset relative to `base`. The
+/// offset must lie within `from..=to`: after the previous message, and inside the batch.
 fn checked_offset_delta(
     message: &Message<'_>,
     from: i64,

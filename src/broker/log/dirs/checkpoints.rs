@@ -229,11 +229,15 @@ impl LogDirs {
     }
 }
 
+/// Writes the recovery points and the log start offsets of `logs`. The caller holds the lock
+/// `dir.checkpoints`.
 fn checkpoint_dir(dir: &Arc<LogDir>, logs: &[(TopicPartition, LogHandle)]) -> Result<(), Fault> {
     write_points(dir, logs)?;
     write_starts(dir, logs)
 }
 
+/// Writes the checkpoint of recovery points, and then removes the producer snapshots that only a
+/// recovery from an older checkpoint would have needed.
 fn write_points(dir: &Arc<LogDir>, logs: &[(TopicPartition, LogHandle)]) -> Result<(), Fault> {
     let point = |(partition, handle): &(TopicPartition, LogHandle)| {
         (partition.clone(), handle.log.lock().recovery_point())
@@ -249,13 +253,15 @@ fn write_points(dir: &Arc<LogDir>, logs: &[(TopicPartition, LogHandle)]) -> Resu
     Ok(())
 }
 
+/// Writes the checkpoint of log start offsets.
 fn write_starts(dir: &Arc<LogDir>, logs: &[(TopicPartition, LogHandle)]) -> Result<(), Fault> {
     let start = |(partition, handle): &(TopicPartition, LogHandle)| {
         let start = handle.reader.log_start_offset();
         let segments = handle.reader.segment_infos();
 
         // As in Kafka, a log needs an entry only if it starts inside its first segment. Otherwise
-        // the name of that segment or, in a tiered log, the mark has the log start offset.
+        // the name of that segment or, in a tiered log, the name of the `.tiered` file has the log
+        // start offset.
         (segments[0].base_offset < start).then(|| (partition.clone(), start))
     };
     let starts: Vec<_> = logs.iter().filter_map(start).collect();

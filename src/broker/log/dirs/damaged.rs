@@ -32,8 +32,8 @@ impl LogDirs {
         self.add_damaged(dir, partition_dir.clone(), dir.previous_offsets(partition));
     }
 
-    /// The same for a log whose recovery needs space. The other logs are served, so that they or
-    /// this one can be deleted.
+    /// Registers a log as damaged because the disk is too full for its recovery. The directory
+    /// stays online, so that space can be freed by deleting this log or others.
     pub(super) fn report_lack_of_space(
         &self,
         dir: &Arc<LogDir>,
@@ -45,6 +45,7 @@ impl LogDirs {
         self.add_damaged(dir, partition_dir.clone(), dir.previous_offsets(partition));
     }
 
+    /// Registers a log as damaged. `kept` are the offsets that later checkpoints store for it.
     fn add_damaged(
         &self,
         dir: &Arc<LogDir>,

@@ -34,6 +34,7 @@ const THREADS_MAX: usize = 16;
 /// The file system of a log directory, and the new logs that wait for its next sync.
 #[derive(Debug)]
 pub(super) struct GroupSync {
+    /// `None` if the file system cannot be synced as a whole, or after `release`.
     file_system: Mutex<Option<Arc<FileSystem>>>,
     new_logs: Mutex<Vec<Weak<Mutex<Log>>>>,
 }
@@ -95,7 +96,8 @@ impl GroupSync {
         for_each_log(&logs, Log::close)
     }
 
-    /// Returns false if a sync has failed, so that each log must still be closed.
+    /// Closes logs with two syncs of the whole file system. Returns false if a sync has failed, so
+    /// that each log must still be closed.
     fn close_together(
         &self,
         logs: &[&Mutex<Log>],
@@ -114,11 +116,14 @@ impl GroupSync {
         Ok(true)
     }
 
+    /// Returns the file system if one sync of it is cheaper than the syncs of this many logs.
     fn file_system_for(&self, logs: usize) -> Option<Arc<FileSystem>> {
         let file_system = self.file_system.lock().clone();
         file_system.filter(|it| it.is_cheaper_than(logs))
     }
 
+    /// Syncs the file system and returns whether that succeeded. After a failure, it is never tried
+    /// again.
     fn sync(&self, file_system: &FileSystem) -> bool {
         let Err(error) = file_system.sync() else {
             return true;

@@ -48,7 +48,9 @@ pub struct LogDir {
     pub(super) cache: Arc<FileCache>,
     lock: Mutex<Option<FileLock>>,
     pub(super) group_sync: GroupSync,
+    /// Tracks the running operations on this directory, to detect a disk that hangs.
     pub watch: Arc<DiskWatch>,
+    /// The file that lists the topics whose acknowledged records are all synced here.
     pub sync_proof: ProofFile,
     is_cordoned: AtomicBool,
     /// The broker epoch of the process that closed it in order, if one did.
@@ -513,6 +515,7 @@ impl LogDir {
         self.create(&name, new)
     }
 
+    /// Creates an empty log in the subdirectory `name`. That may already exist only if it is empty.
     fn create(&self, name: &str, new: NewLog<'_>) -> Result<Log, Fault> {
         self.check_no_outdated_offsets(new)?;
         let disk = self.cache.disk();
@@ -599,7 +602,8 @@ impl LogDir {
         Ok(to)
     }
 
-    /// Writes a checkpoint with these offsets, and with those of logs that are not open.
+    /// Writes a checkpoint with these offsets, and with those of logs that are not open. `of_kept`
+    /// selects which offset of such a log belongs in this file.
     pub(super) fn write_checkpoint(
         &self,
         name: &'static str,
@@ -665,7 +669,8 @@ impl LogDir {
         self.outdated_files.lock().contains(file)
     }
 
-    /// Fails while the start after a crash could apply the offsets of a deleted log to a new one of
+    /// Fails if a checkpoint file that could not be rewritten may still have offsets of this topic.
+    /// After a crash, the next start would apply these offsets of a deleted log to the new log of
     /// the same name, and so erase its records.
     fn check_no_outdated_offsets(&self, new: NewLog<'_>) -> Result<(), Fault> {
         if self.is_outdated(CLEANER_OFFSETS) {
@@ -720,6 +725,7 @@ impl LogDir {
     }
 }
 
+/// Takes the lock file of the log directory at `path`, or fails if another process holds it.
 fn lock(disk: Disk, path: &Path) -> Result<FileLock, Fault> {
     disk.lock(&path.join(LOCK)).map_err(|source| {
         let path = path.to_owned();
@@ -872,6 +878,8 @@ impl PreviousCheckpoints {
     }
 }
 
+/// Adds each topic that has an offset above 0 in `entries`. An offset of 0 means the same as no
+/// entry, so it cannot harm a later log with the same name.
 fn add_topics_with_offsets<'a>(
     topics: &mut HashSet<Arc<str>>,
     entries: impl Iterator<Item = (&'a TopicPartition, i64)>,

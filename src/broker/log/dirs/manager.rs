@@ -218,6 +218,8 @@ impl LogDirs {
         loaded
     }
 
+    /// Opens the logs of one log directory on several threads. Returns the duplicates: the logs of
+    /// partitions that already have a log in another directory.
     fn load_dir(
         &self,
         dir: &Arc<LogDir>,
@@ -264,6 +266,8 @@ impl LogDirs {
         }
     }
 
+    /// Opens one log and registers it, as damaged if it is corrupt or the disk is too full for its
+    /// recovery. Returns the log only if it is a duplicate, which is not registered.
     fn load_log(
         &self,
         dir: &Arc<LogDir>,
@@ -338,6 +342,8 @@ impl LogDirs {
         self.create_in_best_dir(new, wanted, LogDir::create_log_later)
     }
 
+    /// Returns the existing log of the partition, or calls `create` for the `wanted` directory. If
+    /// that is not given or not online, it tries the emptiest directories until one has space.
     fn create_in_best_dir(
         &self,
         new: NewLog<'_>,
@@ -389,9 +395,10 @@ impl LogDirs {
         Ok(handle)
     }
 
-    /// The directories for a new log. If all are cordoned, the controller has assigned the replica
-    /// before it knew that, and the first directory takes it. `planned` is the number of logs that
-    /// a directory is about to get.
+    /// The directories that can take a new log, those with the fewest logs first. Cordoned and
+    /// hanging directories are left out, unless no other remains. All can be cordoned if the
+    /// controller assigned the replica before it received that state. They then keep their
+    /// configured order. `planned` is the number of logs that a directory is about to get.
     pub fn emptiest_first(&self, planned: &dyn Fn(&LogDir) -> usize) -> Vec<Arc<LogDir>> {
         let logs = self.logs.read();
         let futures = self.futures.read();

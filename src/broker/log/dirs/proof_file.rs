@@ -18,7 +18,8 @@ use barnabas_protocol::sync_proof::{SyncProof, SyncedTopics};
 
 const FILE: &str = ".synced_topics";
 
-/// The list grows with each process that ends before it has opened its logs.
+/// The maximum number of processes that the file names. The list grows with each process that ends
+/// before it has opened its logs.
 const PROCESSES_MAX: usize = 256;
 
 /// The proof of one log directory. Changes block on disk I/O, and must not overlap.
@@ -32,11 +33,15 @@ pub struct ProofFile {
     stored: Mutex<Option<SyncProof>>,
 }
 
+/// The JSON in the file.
 #[derive(Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 struct Content {
+    /// The broker processes for which the proof holds.
     incarnation_ids: Vec<String>,
+    /// Whether the proof covers a topic that is not in `exceptions`.
     by_default: bool,
+    /// The sorted names of the topics for which the opposite of `by_default` holds.
     exceptions: Vec<String>,
 }
 
@@ -119,6 +124,7 @@ impl ProofFile {
         })
     }
 
+    /// Replaces the file durably, or removes it if the proof covers no topic.
     fn write(&self, proof: &SyncProof) -> Result<(), Fault> {
         let path = self.dir.join(FILE);
         if proof.topics.is_empty() {

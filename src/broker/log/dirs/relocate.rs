@@ -99,6 +99,8 @@ impl Log {
             .remove()
     }
 
+    /// Appends batches that were read from the original log at the offset `here`, and returns their
+    /// size. Invalid batches count as a fault of the original, not of the copy.
     fn append_copied(&mut self, bytes: &Bytes, here: i64, now_ms: i64) -> Result<u64, CopyError> {
         let path = self.partition().to_string().into();
         match self.append_as_follower(bytes, now_ms) {

@@ -24,6 +24,8 @@ pub struct LogWithRemotePart {
 }
 
 impl LogWithRemotePart {
+    /// Inspects the partition directory at `path`. Returns `None` unless it belongs to this topic
+    /// and its log starts below its first segment.
     fn at(path: PathBuf, topic_id: TopicId, checkpointed_start: i64) -> Option<Self> {
         let local_start = *layout::segment_offsets(Disk, &path).ok()?.first()?;
         let mark = mark::read_mark(Disk, &path);

@@ -37,6 +37,7 @@ pub(crate) struct SparseIndex<const N: usize> {
     file: LazyFile,
     /// The base offset of the segment.
     base_offset: i64,
+    /// The number of entries, including those that are not in the file yet.
     entries: AtomicUsize,
     max_entries: AtomicUsize,
     /// Whether the file has its full size.
@@ -172,6 +173,7 @@ impl<const N: usize> SparseIndex<N> {
         &self.file
     }
 
+    /// Appends an entry. The first call extends the file to its full size.
     pub(crate) fn push(&self, entry: [u8; N]) -> Result<(), Fault> {
         let at = self.len();
         if !self.is_preallocated.load(Ordering::Relaxed) {
@@ -202,6 +204,7 @@ impl<const N: usize> SparseIndex<N> {
         self.write_newest(&mut self.newest.lock())
     }
 
+    /// Writes the entries that are only in memory. The caller holds the lock of `newest`.
     fn write_newest(&self, newest: &mut NewestEntries<N>) -> Result<(), Fault> {
         let unwritten = newest.unwritten().as_flattened();
         if unwritten.is_empty() {

@@ -75,6 +75,7 @@ impl OffsetIndex {
         Ok(empty || (last.offset > self.base_offset && u64::from(last.position) < size))
     }
 
+    /// The entry before the one with index `at`, or the start of the segment if `at` is 0.
     fn entry_before(&self, at: usize) -> Result<OffsetPosition, Fault> {
         match at {
             0 => Ok(OffsetPosition {
@@ -85,6 +86,7 @@ impl OffsetIndex {
         }
     }
 
+    /// Decodes an entry: 4 bytes of offset relative to the base offset, and 4 bytes of position.
     fn parse_entry(&self, entry: &[u8; 8]) -> OffsetPosition {
         let [a, b, c, d, e, f, g, h] = *entry;
         OffsetPosition {

@@ -79,6 +79,8 @@ impl TimeIndex {
         Ok(grows && first.offset >= self.base_offset)
     }
 
+    /// The entry before the one with index `at`. If `at` is 0, this is the start of the segment
+    /// with the timestamp -1, which means "none".
     fn entry_before(&self, at: usize) -> Result<TimestampOffset, Fault> {
         match at {
             0 => Ok(TimestampOffset {
@@ -89,6 +91,7 @@ impl TimeIndex {
         }
     }
 
+    /// Decodes an entry: 8 bytes of timestamp, and 4 bytes of offset relative to the base offset.
     fn parse_entry(&self, entry: &[u8; 12]) -> TimestampOffset {
         let [a, b, c, d, e, f, g, h, i, j, k, l] = *entry;
         TimestampOffset {

@@ -9,6 +9,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use crate::fault::{Fault, WithPath};
 use crate::file_cache::{FileCache, LazyFile};
 
+/// The size of an entry: a version of 2 bytes, and the four fields of an `AbortedTxn`.
 pub const ENTRY_BYTES: usize = 34;
 const VERSION: i16 = 0;
 
@@ -24,6 +25,7 @@ pub struct AbortedTxn {
 #[derive(Debug)]
 pub(crate) struct TxnIndex {
     file: LazyFile,
+    /// The size of the valid entries. The file may be longer.
     bytes: AtomicU64,
     /// Whether the file may continue behind its entries.
     is_rewound: AtomicBool,

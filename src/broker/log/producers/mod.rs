@@ -88,10 +88,13 @@ impl Producer {
             .map_or(NO_SEQUENCE, |batch| batch.last_sequence)
     }
 
+    /// Whether the producer has an open transaction whose records are all below `end`.
     fn has_transaction_below(&self, end: i64) -> bool {
         self.txn_first_offset.is_some() && self.batches.last().is_none_or(|it| it.last_offset < end)
     }
 
+    /// Sets the producer epoch. Sequence numbers restart in a new epoch, so the stored batches are
+    /// dropped if it changes.
     fn set_epoch(&mut self, epoch: i16) {
         if self.epoch != epoch {
             self.epoch = epoch;
@@ -100,6 +103,8 @@ impl Producer {
         }
     }
 
+    /// Saves the last batches as `former_batches` if `next` has another leader epoch, and drops the
+    /// saved ones once `next` is far beyond them.
     fn update_former_batches(&mut self, next: &BatchHeader) {
         if self.leader_epoch != Some(next.partition_leader_epoch) {
             self.leader_epoch = Some(next.partition_leader_epoch);
@@ -121,8 +126,8 @@ impl Producer {
     }
 }
 
-/// Moves a timestamp back by the later jumps of the clock. The timestamp of a client comes with the
-/// offset of its record.
+/// Moves a timestamp back by the later jumps of the clock. The arguments are the timestamp and, if
+/// a client has chosen it, the offset of its record.
 pub(crate) trait Aged: Fn(i64, Option<i64>) -> i64 + Copy {}
 
 impl<F: Fn(i64, Option<i64>) -> i64 + Copy> Aged for F {}
@@ -171,6 +176,7 @@ pub struct TransactionalWrite {
 struct Verification {
     guard: VerificationGuard,
     epoch: i16,
+    /// The lowest base sequence among the batches that wait for this verification.
     lowest_sequence: i32,
     /// Whether the client increases its epoch with each transaction (transaction version 2).
     bumps_epoch: bool,
@@ -243,14 +249,18 @@ pub(crate) struct LastRecord {
     pub(crate) epoch: i16,
 }
 
+/// The state of all producers of one log.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Producers {
     by_id: FastMap<i64, Producer>,
     /// The producer ids of open transactions, by first offset.
     open_txns: BTreeMap<i64, i64>,
+    /// The verifications that were started, by producer id.
     verifications: FastMap<i64, Verification>,
+    /// The number for the next `VerificationGuard`.
     next_guard: u64,
-    /// The recent checks, oldest first.
+    /// Samples of how far the log was committed, oldest first. They show how long a producer has
+    /// been silent.
     checks: Vec<ProgressCheck>,
 }
 
@@ -403,7 +413,8 @@ impl Producers {
         }
     }
 
-    /// Stores a check. Of those at or before `deadline`, only the newest is kept.
+    /// Stores a sample of how far the log is committed. Of the samples at or before `deadline`,
+    /// only the newest is kept.
     pub(crate) fn record_check(&mut self, check: ProgressCheck, deadline: i64) {
         let old = self.checks.partition_point(|it| it.time_ms <= deadline);
         self.checks.drain(..old.saturating_sub(1));
@@ -548,6 +559,8 @@ impl Producers {
         known.map(|_| check.is_next_batch() || check.find_duplicate().is_some())
     }
 
+    /// Refuses a batch that would open a transaction without the verification that `proof` requires
+    /// (KIP-890).
     fn check_verification(
         &self,
         header: &BatchHeader,
@@ -702,10 +715,12 @@ impl Producers {
 /// The check of a batch against the state of its producer.
 struct ProducerCheck<'a> {
     header: &'a BatchHeader,
+    /// The state of the batch's producer; `None` if this log has none.
     known: Option<&'a Producer>,
 }
 
 impl ProducerCheck<'_> {
+    /// Returns the stored batch of which this one is a retry: it has the same epoch and sequences.
     fn find_duplicate(&self) -> Option<ProducerBatch> {
         let known = self.known?;
         if known.epoch != self.header.producer_epoch {
@@ -718,6 +733,7 @@ impl ProducerCheck<'_> {
         batches.find(same).copied()
     }
 
+    /// Refuses a batch whose producer epoch is lower than the stored one.
     fn epoch(&self) -> Result<(), ProducerFault> {
         match self.known {
             Some(known) if self.header.producer_epoch < known.epoch => {
@@ -727,6 +743,8 @@ impl ProducerCheck<'_> {
         }
     }
 
+    /// Refuses a batch that does not continue the producer's sequence, or that would overtake an
+    /// earlier batch which is still being verified.
     fn check_sequence(&self, verification: Option<&Verification>) -> Result<(), ProducerFault> {
         let first = self.header.base_sequence;
         let fresh = self.known.is_none_or(|known| known.batches.is_empty());
@@ -755,6 +773,7 @@ impl ProducerCheck<'_> {
         }
     }
 
+    /// Refuses a non-transactional batch of a producer that has an open transaction.
     fn check_transaction(&self) -> Result<(), ProducerFault> {
         let open = self.known.is_some_and(|one| one.txn_first_offset.is_some());
         if open && !self.header.is_transactional() {
@@ -764,6 +783,7 @@ impl ProducerCheck<'_> {
     }
 }
 
+/// Whether one sequence number directly follows another. After `i32::MAX` they restart at 0.
 fn is_next_sequence(last_sequence: i32, next_sequence: i32) -> bool {
     match last_sequence.checked_add(1) {
         Some(next) => next_sequence == next,

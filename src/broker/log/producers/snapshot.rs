@@ -16,6 +16,7 @@ pub struct StoredProducer {
     pub epoch: i16,
     pub last_sequence: i32,
     pub last_offset: i64,
+    /// The last offset of the last batch minus its first offset.
     pub offset_delta: i32,
     pub timestamp: i64,
     pub coordinator_epoch: i32,
@@ -26,6 +27,7 @@ pub struct StoredProducer {
 pub const VERSION: i16 = 1;
 /// The size of version and checksum. The checksum covers the bytes after it.
 pub const PREFIX_BYTES: usize = 6;
+/// The size of an encoded `StoredProducer`.
 pub const ENTRY_BYTES: usize = 46;
 
 /// Writes the snapshot at `offset`, replacing an existing one. Returns its path, because the file

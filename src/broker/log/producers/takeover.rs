@@ -18,6 +18,7 @@ const PRODUCERS_MAX: usize = 256;
 
 #[derive(Debug)]
 pub(crate) struct Takeover {
+    /// When this node became the leader.
     time_ms: i64,
     /// The first refused sequence of each producer.
     refused: FastMap<i64, i32>,
@@ -36,7 +37,8 @@ impl Takeover {
         u128::from(self.time_ms.abs_diff(now_ms)) > REQUEST_TIME_MAX.as_millis()
     }
 
-    /// Whether an unknown producer may begin with this batch.
+    /// Decides whether an unknown producer may begin with this batch. A refusal is recorded, so
+    /// that the retry is accepted.
     pub(crate) fn admits(&mut self, batch: &BatchHeader) -> bool {
         let id = batch.producer_id;
         let sequence = batch.base_sequence;

@@ -2,10 +2,12 @@
 //!
 //! After an orderly stop, only the last batches are read. After a crash, all batches above the
 //! recovery point are read and checked. The log ends before the first invalid batch or at the first
-//! hole between two segments, so that only a tail is lost. Indexes, leader epochs and producer
-//! state are rebuilt. Indexes are not synced together with their batches, so batch headers are also
-//! read from the last resume point below the recovery point, or from the start of that segment.
-//! File changes that the crash interrupted are first undone or completed.
+//! hole between two segments, so that only a tail is lost. A *hole* is a range of offsets that a
+//! power loss has taken, and a *resume point* is a producer snapshot inside a segment, below which
+//! the indexes are durable too. Indexes, leader epochs and producer state are rebuilt. Indexes are
+//! not synced together with their batches, so batch headers are also read from the last resume
+//! point below the recovery point, or from the start of that segment. File changes that the crash
+//! interrupted are first undone or completed.
 //!
 //! - [`options`]: what is known of a log before it is opened
 //! - [`epochs`]: fits the stored leader epochs to the records
@@ -267,6 +269,7 @@ pub(crate) fn create_in_memory(
     Ok(log)
 }
 
+/// Creates the files of the first segment of an empty log, at its log start offset.
 fn new_segment(options: &LogOpenOptions) -> Result<Arc<Segment>, Fault> {
     let base = options.log_start_offset.max(0);
     let index_bytes = options.config.segment_index_bytes;
@@ -492,6 +495,8 @@ fn rebuild_indexes(segment: &Segment, config: &LogConfig) -> Result<(), Fault> {
     segment.trim_and_release()
 }
 
+/// Adds a scanned batch to the indexes that are being rebuilt. `last_indexed` is the position of
+/// the last batch that got an entry, and is updated if this one gets one.
 fn index_batch(
     segment: &Segment,
     found: &ScannedBatch,
@@ -518,6 +523,8 @@ struct RecoveredState {
     producers: Producers,
     /// The paths of new snapshots, which are not synced yet.
     snapshots: Vec<PathBuf>,
+    /// The transactions whose markers were read. They limit the last stable offset until the high
+    /// watermark passes these markers.
     completed: Vec<CompletedTxn>,
     /// The position where the recovery started, if it was inside a segment.
     resume_point: Option<LogPosition>,
@@ -678,6 +685,7 @@ struct SegmentRead {
     is_unchanged: bool,
 }
 
+/// The state of a recovery while it reads the segments of one log in order.
 struct Recovery<'a> {
     config: &'a LogConfig,
     producers: Producers,

@@ -75,6 +75,8 @@ pub(super) fn copy_rest_of_segment(
     }
 }
 
+/// Copies a segment from the batch `first` on to a `.stray` file, which appears only when it is
+/// complete.
 fn copy_batches(
     options: &LogOpenOptions,
     segment: &Segment,
@@ -221,6 +223,7 @@ fn find_valid_batch(
     Ok(None)
 }
 
+/// Returns the batch that starts exactly at `position`, if its header and checksum are valid.
 fn valid_batch_at(segment: &Segment, position: u64) -> Result<Option<ScannedBatch>, Fault> {
     if position >= segment.size() {
         return Ok(None);

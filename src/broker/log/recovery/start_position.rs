@@ -1,5 +1,8 @@
 //! Finds where the recovery of a segment starts: at the last resume point below the recovery point
 //! (see [`crate::resume_points`]).
+//!
+//! A *resume point* is a producer snapshot inside a segment. It guarantees that the batches and the
+//! indexes below its offset are durable.
 
 use std::collections::BTreeSet;
 
@@ -93,6 +96,8 @@ fn recent_producers_before(segment: &Segment, position: u64) -> Result<Producers
         Some(offset) if from > 0 => segment.offset_index.lookup(offset)?.0.position.into(),
         Some(_) | None => 0,
     };
+    // No index entry is near the start of the window, so the scan would be long. The producers then
+    // keep only the last batch, which the snapshot has.
     if position - from > 2 * RETRY_WINDOW_BYTES {
         return Ok(recent);
     }

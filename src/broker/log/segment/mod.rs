@@ -146,6 +146,7 @@ impl Segment {
         }
     }
 
+    /// Returns the largest timestamp from `cached`, which the first call fills from the time index.
     fn load_max_timestamp(
         &self,
         cached: &mut Option<TimestampOffset>,
@@ -175,6 +176,7 @@ impl Segment {
             })
     }
 
+    /// Cuts off the bytes that were written behind the last complete batch.
     fn discard_written(&self) {
         // If truncating the file fails, too, the next append or recovery removes the partial batch.
         let _ = self.truncate_file(self.size());
@@ -291,6 +293,8 @@ impl Segment {
         Ok(found.map_or(size, |found| found.position))
     }
 
+    /// Starts a scan at the batch at `position`, which reads `chunk_bytes` at once. It ends at the
+    /// current size of the segment.
     pub(crate) fn scan_from(
         &self,
         position: u64,
@@ -315,6 +319,8 @@ impl Segment {
         self.scan_from_entry(self.offset_index.lookup(offset)?.0, chunk_bytes)
     }
 
+    /// Starts a scan at an entry of the offset index, or at the start of the segment if that entry
+    /// is wrong.
     fn scan_from_entry(
         &self,
         entry: OffsetPosition,

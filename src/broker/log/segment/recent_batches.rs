@@ -13,6 +13,7 @@ const OWN_POSITIONS: usize = 256;
 /// limit.
 const SHARED_POSITIONS: usize = 256 << 10;
 
+/// The number of logs in this process that divide `SHARED_POSITIONS` among themselves.
 static BUSY_LOGS: AtomicUsize = AtomicUsize::new(0);
 
 /// The number of positions at which a log drops older ones. It is a power of two, like the capacity
@@ -20,6 +21,7 @@ static BUSY_LOGS: AtomicUsize = AtomicUsize::new(0);
 #[derive(Debug)]
 pub(crate) struct PositionLimit {
     pub(crate) count: usize,
+    /// Whether this log is counted in `BUSY_LOGS`.
     is_busy: bool,
 }
 
@@ -56,6 +58,7 @@ impl Drop for PositionLimit {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct RecentBatch {
     base_offset: i64,
+    /// The last offset of the batch minus its base offset.
     last_delta: u32,
     position: u32,
 }
@@ -70,6 +73,7 @@ impl RecentBatch {
 #[derive(Debug, Default)]
 pub(crate) struct RecentBatches {
     batches: VecDeque<RecentBatch>,
+    /// The position after the newest batch.
     end_position: u64,
 }
 
@@ -171,6 +175,8 @@ impl RecentBatches {
         (at > 0 || u64::from(batch.position) == position).then_some(batch.base_offset)
     }
 
+    /// The index of the first batch that reaches `offset`, or the length of the list if none does.
+    /// `None` if the list is empty or starts above `offset`.
     fn index_of_batch_with(&self, offset: i64) -> Option<usize> {
         let first = self.batches.front()?;
         if offset < first.base_offset {
@@ -178,7 +184,7 @@ impl RecentBatches {
         }
         let below = |batch: &RecentBatch| batch.last_offset() < offset;
         // Most reads begin and end near the end of the log, and each step of a binary search misses
-        // the processor's cache.
+        // the processor's cache. So the newest few batches are tried first.
         if let Some(newer) = self.batches.iter().rev().take(8).position(below) {
             return Some(self.batches.len() - newer);
         }

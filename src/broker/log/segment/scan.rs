@@ -76,6 +76,7 @@ pub(crate) struct BatchScanner {
     position: u64,
     end: u64,
     chunk_bytes: usize,
+    /// The read buffer: the bytes of the file from the position `window_at` on.
     window: Vec<u8>,
     window_at: u64,
 }
@@ -188,6 +189,7 @@ impl BatchScanner {
         Ok(&seen[..seen.len().min(len)])
     }
 
+    /// Passes the bytes of a batch, without its first `skipped_bytes`, to `visit` in pieces.
     fn visit_bytes(
         &mut self,
         found: &ScannedBatch,
@@ -233,6 +235,7 @@ impl BatchScanner {
     }
 }
 
+/// Parses the header of a batch of any format. `head` has the bytes from `position` on.
 fn parse_batch(head: &[u8], position: u64) -> Result<ScannedBatch, BadBatch> {
     let frame = CommonHeader::parse(head)?;
     match frame.magic {
@@ -255,6 +258,7 @@ fn parse_batch(head: &[u8], position: u64) -> Result<ScannedBatch, BadBatch> {
             last_offset: frame.offset,
             max_timestamp: legacy_timestamp(head, frame.magic),
             header: None,
+            // In these formats, the checksum follows the offset (8 bytes) and the size (4 bytes).
             crc: u32::from_be_bytes([head[12], head[13], head[14], head[15]]),
         }),
         magic => Err(BadBatch::Magic(magic)),
