@@ -29,7 +29,8 @@ pub(crate) const RETRY_DELAY: Duration = Duration::from_secs(1);
 /// Minimum time between two log messages about refused operations.
 const WARNING_INTERVAL: Duration = Duration::from_secs(10);
 
-/// The time in which the partitions of a new topic can share an early checkpoint.
+/// The delay of the checkpoint that follows the first commit of a partition. It lets the partitions
+/// of a new topic share one write of the file.
 const EARLY_CHECKPOINT_DELAY: Duration = Duration::from_millis(20);
 
 /// The queue between partitions and the background maintenance.
@@ -68,7 +69,9 @@ pub(crate) struct BackgroundWork {
     pub(super) dir_assignments: DirAssignments,
     /// Compressed batches that wait for their validation.
     pub(super) validations: TwoQueues,
+    /// The access to tiered storage, if this node has it.
     pub(super) tier: TierSlot,
+    /// The shared memory in which leaders keep the end of their committed records.
     pub(super) leader_ends: LeaderEnds,
 }
 
@@ -104,6 +107,7 @@ impl PendingDeletion {
     }
 }
 
+/// A failure for which the maintenance task takes a log or its directory offline.
 #[derive(Debug)]
 pub(crate) struct FailedOperation {
     pub(crate) path: PathBuf,
@@ -118,6 +122,7 @@ pub(crate) enum FailureKind {
     Invariant(TopicId),
 }
 
+/// The work that the maintenance task has to do now.
 #[derive(Debug, Default)]
 pub(crate) struct DueWork {
     /// Partitions to flush: a segment was closed, or `flush.ms` has passed.
@@ -138,6 +143,7 @@ struct Schedule {
     /// The number of deletions so far, which makes the keys in `deletions` unique.
     deletion_count: u64,
     retry_log_creation_at: Option<Instant>,
+    /// When the high watermarks are checkpointed ahead of their usual interval.
     high_watermarks_at: Option<Instant>,
 }
 
@@ -190,7 +196,7 @@ impl BackgroundWork {
         self.new_work.notify_one();
     }
 
-    /// Logs a fault of a partition's log. Its directory will be taken offline, except after
+    /// Reports a fault of a partition's log. Its directory will be taken offline, except after
     /// transient faults and corruption of this log alone.
     pub(crate) fn report_fault(&self, topic_partition: &TopicPartition, fault: &Fault) {
         if fault.is_transient() {

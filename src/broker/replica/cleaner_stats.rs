@@ -14,7 +14,9 @@ pub struct CleanerStats {
     pub max_dirty_percent: f64,
     /// Time since the start of the last round; `None` before the first.
     pub since_last_run: Option<Duration>,
+    /// The bytes that a compaction has written, in percent of those that it has read.
     pub recopy_percent: f64,
+    /// How full the offset map was.
     pub buffer_utilization_percent: f64,
     pub clean_time: Duration,
     /// The longest time by which a compaction exceeded `max.compaction.lag.ms`.

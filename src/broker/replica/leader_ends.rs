@@ -39,6 +39,7 @@ const EXPECTED_EPOCH: usize = 4;
 const COMPLETE_EPOCH: usize = 5;
 const END_OFFSET: usize = 6;
 const LAYOUT: u64 = 1;
+/// Stands for `None` in the word `COMPLETE_EPOCH`. It fits no `i32`, so it decodes to `None`.
 const NO_EPOCH: i64 = i64::MIN;
 
 /// The slots of all partitions that this process has led.
@@ -46,6 +47,7 @@ const NO_EPOCH: i64 = i64::MIN;
 pub(crate) struct LeaderEnds {
     /// `None` if the node has no shared memory.
     memory: Mutex<Option<SharedMemory>>,
+    /// The slots that no partition uses.
     free: Arc<Mutex<Vec<SlotAddress>>>,
     /// The partitions whose logs have been found complete at the start, until they get a leader.
     complete: Mutex<Vec<LeaderlessPartition>>,
@@ -219,8 +221,8 @@ impl Drop for Slot {
     }
 }
 
-/// A replica that has left this node and returned can have two slots, of which the later one
-/// counts.
+/// Reads the ends from the shared memory of the previous process. A replica that has left this node
+/// and returned can have two slots, of which the later one counts.
 fn decode(words: &[u64]) -> HashMap<PartitionKey, LeaderEnd> {
     let mut ends = HashMap::new();
     let (slots, _) = words.as_chunks();

@@ -15,7 +15,8 @@ use barnabas_metadata::image::MetadataImage;
 /// The longest wait for the election. If the controller can prove that the leader's process has
 /// ended, the election takes less than this, even if that process was the active controller.
 const ELECTION_WAIT_MAX: Duration = Duration::from_millis(250);
-/// Connections that break again and again must not delay clients all the time.
+/// The minimum time between two waits. Connections that break again and again must not delay
+/// clients all the time.
 const INTERVAL_MIN: Duration = Duration::from_secs(5);
 
 /// The leader that has most recently closed a connection. Further ones within [`INTERVAL_MIN`] are
@@ -23,6 +24,8 @@ const INTERVAL_MIN: Duration = Duration::from_secs(5);
 #[derive(Debug, Default)]
 pub struct LostLeader(Mutex<Option<ExpectedFencing>>);
 
+/// A broker process that the controller will probably fence, and until when Metadata waits for
+/// that.
 #[derive(Clone, Copy, Debug)]
 pub struct ExpectedFencing {
     broker: NodeId,
@@ -31,6 +34,7 @@ pub struct ExpectedFencing {
 }
 
 impl LostLeader {
+    /// Records that a leader has closed a connection, unless one was recorded recently.
     pub(super) fn record(&self, broker: NodeId, broker_epoch: i64, now: Instant) {
         let mut last = self.0.lock();
         if last.is_none_or(|it| it.deadline + INTERVAL_MIN <= now) {

@@ -75,7 +75,8 @@ impl ReplicaManager {
         changes
     }
 
-    /// Returns the directories that need a job.
+    /// Adds each change to the queue of the log directory that it concerns. Returns the directories
+    /// for which the caller must start a job.
     fn divide_changes(&self, image: &Arc<MetadataImage>, changes: &Changes) -> Vec<Arc<LogDir>> {
         let before = self.effective_image.borrow().clone();
         let mut pending = self.pending_updates.lock();
@@ -154,7 +155,8 @@ impl ReplicaManager {
         Some(pending.queue_of(&dir).update_for((topic.id, index), name))
     }
 
-    /// Returns false if this node had no replica.
+    /// Marks a replica as removed, and queues the deletion of its log. Returns false if this node
+    /// had no replica.
     fn queue_removal(
         &self,
         pending: &mut PendingUpdates,
@@ -181,6 +183,8 @@ impl ReplicaManager {
         update.map(|it| it.removed.insert(key, removal)).is_some() || was_offline
     }
 
+    /// Queues a new or changed partition. A new one goes to the directory that was requested or
+    /// that the metadata names, or else to the one with the fewest logs.
     fn queue_change(
         &self,
         pending: &mut PendingUpdates,
@@ -208,7 +212,8 @@ impl ReplicaManager {
         }
     }
 
-    /// The options of a topic concern its partitions, and those of a broker all.
+    /// Queues the partitions whose options must be applied again: those of each topic with changed
+    /// options, or all of them if the options of a broker have changed.
     fn queue_config_changes(
         &self,
         pending: &mut PendingUpdates,
@@ -279,7 +284,7 @@ impl ReplicaManager {
         ended
     }
 
-    /// Blocks on disk I/O.
+    /// Applies the queued changes of a directory until none are left. Blocks on disk I/O.
     fn drain_queue(&self, dir: &Arc<LogDir>) {
         loop {
             let mut pending = self.pending_updates.lock();
@@ -303,6 +308,8 @@ impl ReplicaManager {
         }
     }
 
+    /// Publishes `image` as the effective one. Partitions in directories that have not finished
+    /// their changes first get the part of them that needs no disk.
     fn finish_changes(&self, image: &Arc<MetadataImage>) {
         for queue in self.pending_updates.lock().queues.values_mut() {
             queue.is_left_behind = true;

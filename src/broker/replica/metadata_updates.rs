@@ -1,5 +1,9 @@
 //! Applies metadata changes to the replicas of this node: creates, configures and removes
 //! partitions, and updates their leader and ISR.
+//!
+//! Two reserved directory ids can appear in the metadata. `LOST` means that the replica has
+//! *withdrawn*: it has left the ISR because it cannot write. `EMPTY` means that it has lost its
+//! log.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
@@ -26,6 +30,7 @@ use barnabas_os::{clock, tasks};
 
 const LOGGER: &str = "barnabas::replica::metadata_updates";
 
+/// The maximum number of threads that create and update partitions at the same time.
 const THREADS_MAX: usize = 16;
 
 impl ReplicaManager {
@@ -86,6 +91,7 @@ impl ReplicaManager {
         });
     }
 
+    /// Gives these partitions the current options of their topics.
     fn apply_configs(&self, keys: &BTreeSet<PartitionKey>, config_of: ConfigOf<'_>) {
         // The lists of throttled replicas grow with a topic, so each is parsed once.
         let mut configs = HashMap::new();
@@ -144,6 +150,7 @@ impl ReplicaManager {
         }
     }
 
+    /// Applies the registration of one partition: its leader, its ISR and its log directory.
     fn update_partition(
         &self,
         image: &MetadataImage,
@@ -159,8 +166,10 @@ impl ReplicaManager {
             partition.was_in_sync.store(true, Ordering::Relaxed);
         }
 
-        // The hold is set before the new role, so that the leader serves no request in between. It
-        // is queued only afterwards, because tiered storage needs the role.
+        // A leader whose log may end before its records in remote storage is held back (see
+        // `replication/held_leaders.rs`). The hold is set before the new role, so that the leader
+        // serves no request in between. It is queued only afterwards, because tiered storage needs
+        // the role.
         let is_held = partition.hold_if_incomplete(registration, self.has_crashed());
         if let Err(fault) = partition.set_leader_and_isr(role, &image.brokers) {
             self.background.report_fault(&partition.name, &fault);
@@ -179,6 +188,9 @@ impl ReplicaManager {
         partition.queue_for_cleanup();
     }
 
+    /// Creates a partition with its existing log or a new one. Returns `None` if the log is
+    /// unavailable or cannot be created now. `default_dir` takes a new log for which no online
+    /// directory was requested or assigned.
     fn create_partition(
         &self,
         topic: &Topic,

@@ -22,10 +22,15 @@ pub(crate) struct PendingUpdates {
     pub(crate) queues: BTreeMap<DirectoryId, UpdateQueue>,
 }
 
+/// The unfinished changes of one log directory.
 pub(crate) struct UpdateQueue {
     pub(crate) dir: Arc<LogDir>,
+    /// The work that the job of the directory has not taken yet.
     pub(crate) waiting: Option<DirUpdate>,
+    /// The number of new logs that were queued here. They count when the emptiest directory is
+    /// chosen.
     pub(crate) new_logs: usize,
+    /// The partition names whose further changes must go to this queue.
     names: HashSet<TopicPartition>,
     /// All partitions that have been in the queue.
     pub(crate) keys: BTreeSet<PartitionKey>,
@@ -65,6 +70,7 @@ impl PendingUpdates {
         })
     }
 
+    /// Queues the deletion of damaged logs.
     pub(crate) fn delete_damaged(&mut self, logs: Vec<(TopicPartition, Arc<LogDir>)>) {
         for (name, dir) in logs {
             let queue = self.queue_of(self.dir_of(&name).as_ref().unwrap_or(&dir));

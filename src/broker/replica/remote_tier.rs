@@ -72,7 +72,7 @@ pub enum Cached {
 /// Why remote records cannot be read now. The cause has been logged.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum RemoteFault {
-    /// A download runs, or the store or the list is not available.
+    /// A download runs, or the store or `__remote_log_metadata` is not available.
     #[error("the records have not arrived from remote storage")]
     Pending,
     #[error("the records are missing or damaged in remote storage")]

@@ -40,6 +40,7 @@ impl Throttler {
                 self.debt.lock().bytes = if rate == i64::MAX { 0.0 } else { bytes as f64 };
                 return;
             }
+            // The sleep lasts at least a millisecond, which is the resolution of timers.
             let secs = (owed / rate as f64).clamp(0.001, PAUSE_SECS_MAX);
             clock::sleep(Duration::from_secs_f64(secs)).await;
         }

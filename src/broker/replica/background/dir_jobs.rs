@@ -14,6 +14,7 @@ use barnabas_base::DirectoryId;
 /// The partitions that have to be visited again without a change, and when.
 pub(super) type NextVisits = Vec<(PartitionKey, WallClockMs)>;
 
+/// The waiting and the running jobs of all log directories. `W` is the work of one job.
 #[derive(Default)]
 pub(super) struct DirJobs<W> {
     waiting: BTreeMap<DirectoryId, W>,
@@ -59,6 +60,7 @@ impl<W: Default> DirJobs<W> {
 }
 
 impl DirJobs<HashSet<PartitionKey>> {
+    /// Adds each partition that still exists to the next job of its log directory.
     pub(super) fn add_partitions(&mut self, manager: &ReplicaManager, keys: HashSet<PartitionKey>) {
         for partition in keys
             .iter()

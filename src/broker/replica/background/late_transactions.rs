@@ -22,7 +22,7 @@ const LOGGER: &str = "barnabas::replica::background::late_transactions";
 /// (ProducerStateManager.LATE_TRANSACTION_BUFFER_MS).
 const GRACE_MS: i64 = 5 * 60 * 1000;
 const WARNING_INTERVAL: Duration = Duration::from_secs(60);
-/// The most transactions that get a line each time.
+/// The maximum number of transactions that are logged in one `WARNING_INTERVAL`.
 const WARNINGS_MAX: usize = 5;
 /// How long a check waits for the lock of a log.
 const LOCK_TIMEOUT: Duration = Duration::from_millis(100);
@@ -58,6 +58,7 @@ impl ReplicaManager {
         );
     }
 
+    /// Periodically checks the partitions with open transactions, and logs those that seem to hang.
     async fn warn_of_late_transactions(self: Arc<Self>) {
         let config = self.options.startup_config();
         let interval_ms = config.transaction_abort_timed_out_transaction_cleanup_interval_ms;
@@ -109,6 +110,8 @@ impl ReplicaManager {
         keys.into_iter().filter_map(check).collect()
     }
 
+    /// Returns the late transaction of a partition that this node leads, and queues the partition
+    /// again if it has any open transaction.
     fn check_transaction_of(&self, partition: &Partition) -> Option<OpenTransaction> {
         // The flag is cleared before the log is looked at. An append that opens a transaction
         // meanwhile either is seen below, or finds the flag cleared and queues the partition.

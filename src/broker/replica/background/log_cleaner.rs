@@ -116,6 +116,7 @@ impl Partition {
         !self.is_removed() && !self.is_offline() && !self.is_moving()
     }
 
+    /// Logs a finished compaction, and stores in the cleaner checkpoint how far it got.
     fn finish_cleaning(
         &self,
         candidate: &Candidate,
@@ -293,6 +294,7 @@ impl ReplicaManager {
         (candidates, next)
     }
 
+    /// The loop of one cleaner thread: compacts the logs of the round until none is left.
     fn clean_candidates(&self, round: &CleaningRound) {
         let next = || round.candidates.lock().pop();
         while let Some(candidate) = next()
@@ -328,6 +330,8 @@ impl ReplicaManager {
         }
     }
 
+    /// Compacts a log under its compaction lock. If the chosen range is outdated, as after a
+    /// truncation, the partition is queued again instead.
     fn clean_candidate(&self, candidate: &Candidate, round: &CleaningRound) {
         match candidate.partition.compaction.begin(candidate.generation) {
             Some(_running) => self.compact(candidate, round),
@@ -335,7 +339,7 @@ impl ReplicaManager {
         }
     }
 
-    /// The caller holds the compaction lock of the partition.
+    /// Compacts the chosen range of one log. The caller holds the compaction lock of the partition.
     fn compact(&self, candidate: &Candidate, round: &CleaningRound) {
         let Candidate {
             partition, part, ..
@@ -409,6 +413,7 @@ impl ReplicaManager {
     }
 }
 
+/// What the cleaner threads of one round share: the logs that remain, and the limit of their I/O.
 struct CleaningRound {
     candidates: Mutex<Vec<Candidate>>,
     throttler: Throttler,
@@ -421,20 +426,24 @@ fn memory_per_thread(config: &BrokerConfig) -> CleanerBuffers {
         .unwrap_or(1)
         .max(1);
     let bytes = u64::try_from(config.log_cleaner_dedupe_buffer_size).unwrap_or(0);
-    // The default is half of a small node. A smaller map only needs more passes.
+    // The maps get at most an eighth of the node's memory, because the default of the option would
+    // be half of a small node. A smaller map only needs more passes.
     let bytes = bytes.min(memory::of_node(config.node_memory_bytes) as u64 / 8);
     let io_bytes = u64::try_from(config.log_cleaner_io_buffer_size).unwrap_or(0);
     CleanerBuffers {
         map_bytes: bytes / threads,
         load_factor: config.log_cleaner_io_buffer_load_factor,
+        // Each thread has two buffers of this size, one for reading and one for writing.
         io_bytes: usize::try_from(io_bytes / threads / 2).unwrap_or(0),
     }
 }
 
+/// Counts the bytes of one compaction, for its progress messages and for the rate limit.
 struct CleaningProgress {
     started: Instant,
     last_message_at: Instant,
     bytes: u64,
+    /// The bytes that have not been passed to the throttler yet.
     unthrottled_bytes: u64,
 }
 

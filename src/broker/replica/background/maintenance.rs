@@ -79,6 +79,8 @@ impl ReplicaManager {
         }
     }
 
+    /// Waits until work is due and passes it to the jobs of the log directories, until `tasks`
+    /// stop.
     async fn run_maintenance(self: &Arc<Self>, tasks: &Tasks) {
         let mut rounds = CheckpointTimers::default();
         let mut jobs = DirJobs::default();
@@ -138,6 +140,7 @@ impl ReplicaManager {
         })
     }
 
+    /// Adds each piece of due work to the next job of the log directory that it concerns.
     fn divide_work(&self, due: DueWork, jobs: &mut DirJobs<Maintenance>) {
         // Files in offline directories share a job.
         let dir_of = |path: &Path| self.dirs.dir_containing(path).map_or(LOST, |it| it.id());
@@ -169,8 +172,8 @@ impl ReplicaManager {
                 self.background.reapplied.insert(*key);
             }
 
-            // Applying the metadata again to any one partition is enough. That reads the flag, and
-            // gives all logs their options again.
+            // Applying the metadata again to any one partition is enough. That reads
+            // `has_outdated_proof`, and gives all logs their options again.
             if self.has_outdated_proof.load(Ordering::Acquire)
                 && let Some(any) = self.partitions.read().keys().min()
             {
@@ -184,7 +187,8 @@ impl ReplicaManager {
         }
     }
 
-    /// Returns whether the node still has the log directories that it needs.
+    /// Does the due work of one directory, and blocks on disk I/O. Returns whether the node still
+    /// has the log directories that it needs.
     fn maintain_dir(&self, dir: DirectoryId, due: Maintenance) -> bool {
         for topic_partition in due.flushes {
             self.flush_partition(&topic_partition);
@@ -207,6 +211,8 @@ impl ReplicaManager {
         self.has_required_dirs()
     }
 
+    /// Writes the due checkpoint files of a directory. Together with the recovery points, it also
+    /// flushes long active segments and closes the files of idle logs.
     fn checkpoint_dir(&self, dir: &Arc<LogDir>, mut due: Checkpoints) {
         // The high watermarks are written first, because the flushes below can take long.
         if std::mem::take(&mut due.high_watermarks) {
@@ -278,6 +284,7 @@ struct CheckpointTimers {
 }
 
 impl CheckpointTimers {
+    /// Starts the timer of each checkpoint file, unless it is already running.
     fn start_timers(&mut self, now: Instant, options: &Options) {
         let file = options.startup_config();
         let after = |ms: i64| now + duration_from_ms(ms);

@@ -17,6 +17,7 @@ use barnabas_base::DirectoryId;
 use barnabas_os::clock;
 use barnabas_os::tasks::{self, Tasks};
 
+/// Creates the job that visits the given partitions of one log directory.
 type RoundJob<'a> =
     dyn Fn(DirectoryId, HashSet<PartitionKey>) -> BoxFuture<'static, NextVisits> + Sync + 'a;
 

@@ -2,6 +2,10 @@
 //! AssignmentsManager (KIP-858). A replica is reported if its log directory differs from the one in
 //! the metadata, which happens after its creation or a move. Failed log directories are reported
 //! after the replicas that were assigned away from them.
+//!
+//! Two reserved directory ids are reported in place of a real one. `LOST` makes the controller take
+//! the replica out of the ISR, which is called a *withdrawal*. `EMPTY` states that the replica has
+//! lost its log (see `lost_logs.rs`).
 
 use std::sync::Arc;
 

@@ -85,6 +85,8 @@ impl ReplicaManager {
         }
     }
 
+    /// Takes a replica offline until the node restarts. If the partition has other replicas, it
+    /// also reports its directory as lost, so that the controller takes it out of the ISR.
     fn withdraw_until_restart(&self, partition: &Arc<Partition>) {
         partition.mark_offline();
         self.abandon_move(partition);

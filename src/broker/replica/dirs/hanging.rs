@@ -4,6 +4,9 @@
 //! Leaders withdraw only from `metadata.version` 3.7-IV2 on. A write that has begun gets its
 //! response when the disk returns. No move to a hanging disk starts. A running move pauses, and
 //! cannot be cancelled until the disk returns.
+//!
+//! To *withdraw* is to report the directory as `LOST`, upon which the controller takes the replica
+//! out of the ISR and elects another leader.
 
 use std::sync::Arc;
 
@@ -17,8 +20,8 @@ use barnabas_metadata::image::brokers::LOST;
 use barnabas_metadata::image::{MetadataImage, topics};
 
 impl ReplicaManager {
-    /// Decides anew about the replicas in a directory that has become stuck, or works again. May
-    /// block.
+    /// Has the metadata applied again to the replicas in a directory that has become stuck or works
+    /// again, so that they withdraw or return. May block.
     pub fn review_dir(&self, dir: &Arc<LogDir>) {
         let mut keys: Vec<_> = self.partitions_in(dir).iter().map(|it| it.key()).collect();
         keys.extend(

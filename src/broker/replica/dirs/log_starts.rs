@@ -60,6 +60,8 @@ impl ReplicaManager {
         Ok(())
     }
 
+    /// Makes the deleted segments and the log start offsets of these partitions durable. All of
+    /// them must be in the same log directory.
     fn sync_starts_in_dir(&self, partitions: &[Arc<Partition>]) -> Result<(), PartitionFault> {
         let dir = partitions[0].dir();
         for partition in partitions {

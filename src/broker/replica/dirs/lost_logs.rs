@@ -15,6 +15,8 @@
 //! Controllers of Apache Kafka and of earlier releases leave such a replica among the eligible
 //! leader replicas (ELR). It then copies the log as an *eligible copy*, which stays [`EMPTY`] in
 //! the metadata until it has left the ELR.
+//!
+//! `EMPTY` is a reserved directory id. In the metadata, it states that a replica has lost its log.
 
 use std::collections::HashSet;
 use std::sync::Arc;
@@ -120,6 +122,7 @@ impl ReplicaManager {
         }
     }
 
+    /// Registers a log as lost, and queues its report to the controller.
     fn report_lost_log(&self, key: PartitionKey, name: TopicPartition) {
         // The offsets in the checkpoints are what has revealed the loss. They must stay until the
         // metadata records it, or the start after another crash would create an empty log.
@@ -170,6 +173,9 @@ impl ReplicaManager {
         if is_in_doubt { -1 } else { broker_epoch }
     }
 
+    /// Whether the checkpoints of the previous process show that the partition had records here. If
+    /// a directory has lost its checkpoints, that is assumed for every log that is not created
+    /// lazily.
     fn had_records(&self, name: &TopicPartition) -> bool {
         self.dirs.dirs().iter().any(|dir| {
             dir.has_checkpointed_records(name)
@@ -182,6 +188,8 @@ impl ReplicaManager {
         !self.is_usable_dir(id) && !self.dirs.has_offline()
     }
 
+    /// Whether a directory id in the metadata is that of an online directory, or a reserved id
+    /// other than `LOST`.
     fn is_usable_dir(&self, id: DirectoryId) -> bool {
         (id.is_reserved() && id != LOST) || self.dirs.dir(id).is_some()
     }

@@ -75,6 +75,8 @@ impl Partition {
     }
 
     /// The directory that the metadata should name: the new one once the future log has caught up.
+    /// It is `EMPTY` while the log replaces a lost one and must not be elected, and `LOST` while
+    /// the replica has to leave the ISR.
     pub(super) fn dir_to_register(&self) -> DirectoryId {
         if self.is_eligible_copy() {
             return EMPTY;
@@ -129,6 +131,8 @@ impl ReplicaManager {
         requests.iter().map(alter).collect()
     }
 
+    /// Starts to move one replica to the directory at `path`. If this node has no such replica yet,
+    /// the directory is remembered for its creation, and an error is returned nevertheless.
     fn alter_replica_log_dir(
         &self,
         image: &MetadataImage,
@@ -170,6 +174,8 @@ impl ReplicaManager {
         }
     }
 
+    /// Makes `dir` the target of a replica. A move to another directory is cancelled first, and
+    /// nothing is copied if the replica is already there.
     fn start_move(
         &self,
         partition: &Arc<Partition>,
@@ -208,6 +214,7 @@ impl ReplicaManager {
         })
     }
 
+    /// Creates the future log in `dir` and queues the copying. A log without files moves at once.
     fn create_future_log(
         &self,
         partition: &Arc<Partition>,
@@ -256,6 +263,7 @@ impl ReplicaManager {
         self.moves.enqueue(partition.key());
     }
 
+    /// Ends a move that the caller has taken from `current_move`, and deletes its future log.
     pub(crate) fn cancel_move(
         &self,
         partition: &Partition,
@@ -495,6 +503,7 @@ impl ReplicaManager {
         Ok(())
     }
 
+    /// Decides what follows a failed copy step. Only a transient fault leads to a retry.
     fn handle_copy_error(
         &self,
         partition: &Partition,
@@ -518,6 +527,7 @@ impl ReplicaManager {
     }
 }
 
+/// The phase of a move in which the log is copied while appends go on.
 struct CopyJob<'a> {
     partition: &'a Partition,
     replica_move: &'a ReplicaMove,

@@ -140,6 +140,8 @@ impl ReplicaManager {
         deleted
     }
 
+    /// Renames each log to `-stray` that the metadata does not assign to this node. Returns their
+    /// partitions.
     fn set_aside_stray_logs(&self, image: &MetadataImage) -> HashSet<TopicPartition> {
         let mut strays = HashSet::new();
         for (topic_partition, log) in self.dirs.logs() {

@@ -67,6 +67,8 @@ pub async fn wait_until_deleted_by(
     wait_until(partition, is_deleted, timeout).await
 }
 
+/// Calls `is_done` after each change of the partition, until it returns true or an error, or
+/// `timeout` completes.
 async fn wait_until(
     partition: &Partition,
     is_done: impl Fn() -> Result<bool, PartitionFault>,

@@ -77,6 +77,7 @@ pub(super) fn log_config(topic: &TopicConfig, broker: &BrokerConfig) -> LogConfi
     }
 }
 
+/// The tiering options of a topic; `None` unless it is tiered and this node has a remote store.
 fn tiering(topic: &TopicConfig, broker: &BrokerConfig) -> Option<Tiering> {
     let or = |own: i64, inherits: i64, other: i64| if own == inherits { other } else { own };
 
@@ -135,7 +136,7 @@ pub(crate) fn synced_topics(options: &EffectiveOptions, image: &MetadataImage) -
     let mut topics = BTreeMap::from_iter(topics_with_own_flush(image));
     if has_synced_user_topic(image) {
         topics.insert(TRANSACTION_STATE_TOPIC, true);
-        // This one always syncs, and the leader of a tiered topic needs it after a crash.
+        // This topic always syncs, and the leader of a tiered topic needs it after a crash.
         topics.insert(REMOTE_LOG_METADATA_TOPIC, true);
     }
     let exceptions = topics.into_iter().filter(|(_, syncs)| *syncs != by_default);
@@ -192,7 +193,8 @@ pub(crate) fn partition_config(
             .or_else(|| read_partition_config(current, &OptionValues::new()))
             .expect("the broker's own options were read at its start")
     });
-    // This must hold even beside an option that cannot be read, because `synced_topics` states it.
+    // `flush.messages=1` applies even if another option of the topic cannot be parsed, because
+    // `synced_topics` lists the topic as one that syncs every record.
     if topic_overrides
         .get(FLUSH_MESSAGES)
         .is_some_and(|it| is_one(it))
@@ -234,6 +236,7 @@ pub(crate) fn partition_config(
     config
 }
 
+/// Combines the options of a topic with those of the broker; `None` if they cannot be parsed.
 fn read_partition_config(
     current: &EffectiveOptions,
     topic_overrides: &OptionValues,

@@ -115,6 +115,7 @@ impl Partition {
         result.map_err(|fault| self.read_failed(fault))
     }
 
+    /// Reports a failed read, and returns the fault for the caller.
     pub(super) fn read_failed(&self, fault: Fault) -> PartitionFault {
         if fault.is_not_found() {
             self.background.report_missing_file(&self.name, &fault)

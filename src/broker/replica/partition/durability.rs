@@ -125,6 +125,8 @@ impl Partition {
             })
     }
 
+    /// Waits until another flush has covered the records below `end_offset`, or until it is this
+    /// request's turn to flush them.
     async fn flush_in_turn(self: &Arc<Self>, end_offset: i64) -> Result<(), PartitionFault> {
         // The flush that is running may already cover these records. Waiting only for the lock
         // could then mean waiting for the flush of a later request too, so the end of each flush is
@@ -143,7 +145,8 @@ impl Partition {
         }
     }
 
-    /// The caller holds `flush_lock`.
+    /// Flushes the log on the blocking pool, unless the records below `end_offset` no longer need
+    /// it. The caller holds `flush_lock`.
     async fn flush_up_to(self: &Arc<Self>, end_offset: i64) -> Result<(), PartitionFault> {
         if !self.needs_flush_before_response(end_offset) {
             // The flush of another request has covered these records.
@@ -211,6 +214,8 @@ impl Partition {
         }
     }
 
+    /// Runs one flush, which `begin` starts under the lock of the log. The sync runs without that
+    /// lock. Faults are reported here, and a transient one schedules a retry.
     fn flush_with(
         &self,
         begin: impl FnOnce(&mut Log) -> Result<Flush, Fault>,

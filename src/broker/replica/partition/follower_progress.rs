@@ -1,4 +1,7 @@
 //! How far a follower has copied the log, according to its fetches (kafka.cluster.Replica).
+//!
+//! A partition is *parked* while the follower's fetch session skips it because nothing has changed.
+//! Each request of that session then counts as a fetch at the log end.
 
 use std::time::{Duration, Instant};
 
@@ -33,9 +36,11 @@ pub(super) struct FollowerProgress {
     caught_up_at: Option<Instant>,
     /// The session whose requests count as further fetches at the log end.
     parked: Option<ParkedFollower>,
+    /// The broker epoch in the metadata.
     registered_epoch: i64,
     /// Whether the broker is registered and not fenced.
     pub(super) is_alive: bool,
+    /// Whether the broker is in controlled shutdown.
     is_stopping: bool,
 }
 
@@ -62,6 +67,7 @@ impl FollowerProgress {
         }
     }
 
+    /// Takes over the state of the follower's broker from the metadata.
     pub(super) fn update_registration(&mut self, brokers: &Brokers) {
         let broker = brokers.registration(self.id);
         let epoch = broker.map_or(UNKNOWN, |it| it.epoch);
@@ -97,6 +103,8 @@ impl FollowerProgress {
         fetch.broker_epoch != UNKNOWN && fetch.broker_epoch < self.registered_epoch
     }
 
+    /// Stores the position of a fetch, and updates the time at which the follower was last caught
+    /// up.
     pub(super) fn record_fetch(&mut self, fetch: &FollowerFetch, leader_end_offset: i64) {
         self.unpark();
         // Under constant appends a follower never reaches the current end. It keeps pace if it

@@ -1,4 +1,7 @@
 //! Decides whether a fetch session may skip a partition until its next change.
+//!
+//! Such a partition is called *parked*. Its *rank* is its position in the reading order of the
+//! session.
 
 use std::sync::Arc;
 

@@ -57,7 +57,8 @@ impl Partition {
             .await
     }
 
-    /// The same for a producer whose quota counts the time of decompression on other threads.
+    /// Like `append`, but `meter` is charged with the time that other threads spend on
+    /// decompressing the batch, so that it counts for the producer's quota.
     pub async fn append_metered(
         self: &Arc<Self>,
         records: Bytes,
@@ -112,6 +113,8 @@ impl Partition {
         })
     }
 
+    /// Validates a batch and appends it in the epoch of `role`. Each of the two steps runs on the
+    /// current thread if it is cheap and need not wait.
     pub(crate) async fn append_as_leader(
         self: &Arc<Self>,
         role: Arc<LeaderAndIsr>,
@@ -191,6 +194,9 @@ impl Partition {
         let validated = self.background.validations.run(meter, move |attempt| {
             let config = this.reader().config();
             let context = this.validation_context(&config, origin);
+            // A short attempt gives up on a batch that is large after decompression, which is then
+            // left to a long one. The short attempts that run at once divide a sixteenth of the
+            // node's memory, but each gets between 2 and 32 MiB.
             let share = config.node_bytes / 16 / short_attempts_max() as u64;
             match attempt {
                 Attempt::Short => {
@@ -255,6 +261,8 @@ impl Partition {
             .map_err(|violation| self.stop(violation))
     }
 
+    /// Appends a validated batch to the locked log, releases the lock, and wakes the waiting
+    /// requests.
     fn append_locked(
         &self,
         mut log: MutexGuard<'_, Log>,
@@ -284,6 +292,7 @@ impl Partition {
         self.append_result(appended, role)
     }
 
+    /// Converts the result of the log to that for the producer, and reports a failed write.
     pub(super) fn append_result(
         &self,
         appended: Result<LogAppendInfo, AppendError>,
@@ -299,6 +308,8 @@ impl Partition {
         }
     }
 
+    /// Does what follows appends, without the lock of the log: schedules flushes and checkpoints,
+    /// advances the high watermark, and wakes the fetches of followers.
     pub(crate) fn after_appends<'a>(&self, appends: impl IntoIterator<Item = &'a LogAppendInfo>) {
         let mut has_grown = false;
         for appended in appends {

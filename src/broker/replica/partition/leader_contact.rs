@@ -61,6 +61,8 @@ impl LeaderContact {
         }
     }
 
+    /// Lets the responses of a fetcher count as contact with the leader from now on, or no longer
+    /// if `is_served` is false.
     pub(super) fn share(&mut self, responses: &Arc<ResponseTime>, is_served: bool) {
         self.fetched_at = self.last_response();
         self.responses.retain(|it| !Arc::ptr_eq(it, responses));

@@ -173,8 +173,9 @@ impl Leadership {
         Ok(alive.fold(log_start_offset, |low, it| low.min(it.log_start_offset)))
     }
 
-    /// The smallest log start offset of the replicas that can succeed the leader in `epoch`. With
-    /// too few in sync, others can be elected as well (KIP-966).
+    /// The smallest log start offset of the replicas that can succeed the leader in `epoch`.
+    /// Returns `None` if too few are in sync, because replicas outside the ISR can then be elected
+    /// as well (KIP-966).
     pub(super) fn log_start_of_isr(
         &self,
         log_start_offset: i64,
@@ -488,7 +489,8 @@ impl Leadership {
         }
     }
 
-    /// Lets the responses of a fetcher count as contact with the leader in `epoch`.
+    /// Lets the responses of a fetcher count as contact with the leader in `epoch`, or no longer if
+    /// `is_served` is false.
     pub(crate) fn share_responses(
         &mut self,
         epoch: LeaderEpoch,
@@ -510,6 +512,7 @@ impl Leadership {
         Effects::default()
     }
 
+    /// The contact with the leader, if this node follows it in `epoch`.
     fn contact_in(&mut self, epoch: LeaderEpoch) -> Option<&mut LeaderContact> {
         match &mut self.role {
             Role::Following { contact, .. } if self.state.leader_epoch == epoch => Some(contact),
@@ -531,6 +534,8 @@ impl Leadership {
         }
     }
 
+    /// Stores a new leader and ISR. A leader also drops an outdated proposal, and updates the
+    /// progress of the followers that have entered or left the ISR.
     fn replace_state(&mut self, new: LeaderAndIsr, now: Instant) {
         if let Role::Leading(leading) = &mut self.role {
             // The controller refuses a proposal that is based on an older partition epoch.
@@ -597,6 +602,7 @@ impl Leadership {
 }
 
 impl Leading {
+    /// Makes the list of followers match the replicas in `state`, and updates their broker states.
     fn assign_followers(&mut self, state: &LeaderAndIsr, brokers: &Brokers) {
         self.followers.retain(|it| state.replicas.contains(&it.id));
         for id in &state.replicas {
@@ -624,6 +630,7 @@ impl Leading {
             || follower.is_isr_candidate()
     }
 
+    /// Whether this replica is a member of the proposed ISR.
     fn proposes(&self, id: NodeId) -> bool {
         let mut members = self.proposal.iter().flat_map(|it| &it.members);
         members.any(|(member, _)| *member == id)

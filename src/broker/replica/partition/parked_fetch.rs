@@ -4,6 +4,8 @@
 //! Until that change, each request of a follower's session counts as a fetch at the log end. The
 //! leader takes the time of these fetches from the session, so that a request need not visit the
 //! partition.
+//!
+//! The *rank* of a partition is its position in the reading order of its session.
 
 use std::sync::{Arc, OnceLock};
 use std::task::Wake;
@@ -121,6 +123,8 @@ impl Drop for ParkedFollower {
     }
 }
 
+/// The state of one parked partition, which the session and the leader share. Waking it ends the
+/// parking, and adds the partition to the changed ones of its session.
 #[derive(Debug)]
 struct ParkedFetch {
     session: Arc<SessionActivity>,
@@ -130,7 +134,8 @@ struct ParkedFetch {
 }
 
 impl ParkedFetch {
-    /// Returns false if the parking has ended before.
+    /// Ends the parking at the time of the session's last request. Returns false if it has ended
+    /// before.
     fn end(&self, activity: &Activity) -> bool {
         self.last_request.set(activity.requested_at).is_ok()
     }

@@ -80,6 +80,7 @@ pub(crate) enum Removal {
 pub(crate) struct Durability {
     /// Records below this offset must be flushed before they are acknowledged.
     pub(crate) required_end_offset: AtomicI64,
+    /// Whether the timer for `flush.ms` is running.
     pub(super) is_flush_scheduled: AtomicBool,
     /// Whether a task waits for its turn to flush.
     pub(super) is_flush_queued: AtomicBool,
@@ -89,6 +90,7 @@ pub(crate) struct Durability {
     pub(super) flush_lock: tokio::sync::Mutex<()>,
     /// Held by the thread that syncs, for flushes of every kind. It is taken before the log's lock.
     pub(super) sync_lock: Mutex<()>,
+    /// Signals the end of each successful flush.
     pub(super) flushed: Notify,
 }
 
@@ -107,6 +109,8 @@ pub struct Partition {
     /// The newest leader epoch in the metadata, if a hanging disk has delayed the change of the
     /// role.
     announced_epoch: AtomicI32,
+    /// Keeps a new leader from serving requests until its log has been compared with remote
+    /// storage.
     pub(crate) hold: Hold,
     /// Whether this replica has been in the ISR of a leader since the start of the process.
     pub(crate) was_in_sync: AtomicBool,
@@ -130,6 +134,7 @@ pub struct Partition {
     role_changed: Notify,
     removal: OnceLock<Removal>,
     pub(super) is_offline: AtomicBool,
+    /// Whether the replica has violated an invariant, and is offline until the node restarts.
     pub(super) has_violation: AtomicBool,
     pub(crate) background: Arc<BackgroundWork>,
     /// Whether the partition is already queued for the next retention or compaction round.
@@ -145,6 +150,7 @@ pub struct Partition {
     pub(super) validations_to_skip: AtomicU8,
     pub(crate) durability: Durability,
     pub(crate) compaction: CompactionLock,
+    /// Whether the replica reports its directory as lost, to leave the ISR while it cannot write.
     pub(crate) withdrawal: Mutex<Withdrawal>,
     pub traffic: TrafficCounters,
     /// Whether the replica is throttled as a leader, and as a follower.
@@ -389,6 +395,8 @@ impl Partition {
         Ok(())
     }
 
+    /// Lets each further request of a follower's session count as a repetition of `fetch`. Returns
+    /// false unless that fetch is the follower's recorded position.
     pub(super) fn park_follower(&self, fetch: &FollowerFetch, parking: &Parking) -> bool {
         self.leadership.lock().park_follower(fetch, parking)
     }
@@ -411,6 +419,8 @@ impl Partition {
         }
     }
 
+    /// Publishes the high watermark after an event, releases the lock, and then wakes requests and
+    /// queues the background work that `effects` calls for.
     fn carry_out(&self, effects: Effects, mut leadership: MutexGuard<'_, Leadership>) {
         let high_watermark = leadership.high_watermark();
         // Only a leader's high watermark is checked. That of a follower falls with a truncation.
@@ -512,6 +522,8 @@ impl Partition {
         started
     }
 
+    /// Stores the end of the committed records in shared memory, if the node has any. With it, the
+    /// next process can prove that a crash has taken no records (see `leader_ends.rs`).
     pub(crate) fn store_leader_end(&self, end: LeaderEnd) {
         if self.leader_end.get().is_none()
             && let Some(slot) = self.background.leader_ends.new_slot()
@@ -585,7 +597,7 @@ impl Partition {
     }
 
     /// Deletes the leader's records before `offset`, or all committed records if it is -1. Returns
-    /// the offset that this stands for.
+    /// `offset`, or the high watermark in place of -1.
     pub async fn delete_records(self: &Arc<Self>, offset: i64) -> Result<i64, PartitionFault> {
         let this = self.clone();
         self.run_blocking_write(move || this.delete_records_locked(offset))

@@ -2,6 +2,8 @@
 //!
 //! A read never waits for the store. It finds its records in the cache, or starts their download
 //! and fails with `Pending`; the end of the download wakes the waiters of the partition.
+//!
+//! An *excerpt* is a temporary segment in that cache, with batches that were downloaded.
 
 use std::ops::{Range, RangeInclusive};
 use std::sync::Arc;
@@ -106,7 +108,8 @@ impl Partition {
         })
     }
 
-    /// The same, after the download if that ends before `deadline`.
+    /// Returns the log that has the first records from `offset` on, and waits until `deadline` if
+    /// they must be downloaded first.
     pub async fn wait_for_record_source(
         self: &Arc<Self>,
         offset: i64,
@@ -257,6 +260,8 @@ impl Partition {
         }
     }
 
+    /// Finds the first remote record within `offsets` that has this timestamp or a later one. It
+    /// downloads the records near each candidate offset, until one of them matches.
     async fn search_remote_part(
         self: &Arc<Self>,
         offsets: Range<i64>,
@@ -327,8 +332,9 @@ impl Partition {
         Ok(found.filter(|it| it.offset < end_offset))
     }
 
-    /// The first record with the largest of these timestamps. The last one usually has a record.
-    /// If DeleteRecords has removed that from its segment, the others are bisected.
+    /// Finds the first record with the largest timestamp within `timestamps`. Usually a record has
+    /// the upper bound of that range. If DeleteRecords has removed that record, a binary search
+    /// over the range finds the largest remaining timestamp.
     async fn search_max_timestamp(
         self: &Arc<Self>,
         timestamps: RangeInclusive<i64>,
@@ -373,7 +379,8 @@ impl Partition {
     }
 }
 
-/// Repeats a call while the store or the list is not available.
+/// Repeats a call until `deadline` while the remote store or `__remote_log_metadata` is not
+/// available.
 async fn repeat_until<T, F: Future<Output = Result<T, RemoteFault>>>(
     deadline: Instant,
     call: impl Fn() -> F,

@@ -176,6 +176,8 @@ impl Partition {
         self.wake_all();
     }
 
+    /// Runs `change` on the blocking pool under the lock of the log, if the replica is online, and
+    /// reports its fault.
     async fn change_log<T: Send + 'static>(
         self: &Arc<Self>,
         change: impl FnOnce(&mut Log) -> Result<T, Fault> + Send + 'static,

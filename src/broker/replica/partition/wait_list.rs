@@ -13,6 +13,7 @@ use tokio::sync::Notify;
 #[derive(Debug, Default)]
 pub struct WaitList {
     waiting: Mutex<RegisteredWaiters>,
+    /// The number of waiters, which can be read without the lock.
     count: AtomicUsize,
     changes: AtomicUsize,
 }
@@ -25,8 +26,11 @@ struct RegisteredWaiters {
 
 #[derive(Debug)]
 enum Waiter {
+    /// Notified at every change.
     Repeated(Arc<Notify>),
+    /// Woken at every change.
     Always(Waker),
+    /// Woken at the next change, and then removed.
     Once(Waker),
 }
 

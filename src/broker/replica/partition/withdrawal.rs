@@ -18,6 +18,7 @@ const HANDOVER_INTERVAL: Duration = Duration::from_secs(30);
 /// Whether a replica has to be reported as lost.
 #[derive(Debug, Default)]
 pub(crate) struct Withdrawal {
+    /// Whether a write has failed on a full disk, and the replica withdraws for that reason.
     is_requested: bool,
     /// Whether the log alone is offline, which lasts until a restart.
     is_permanent: bool,
@@ -27,6 +28,7 @@ pub(crate) struct Withdrawal {
     /// failed, and a controller does not elect a replica in the same step in which its directory
     /// returns.
     pub(crate) needs_election: bool,
+    /// The earliest time at which this replica may withdraw as the leader again.
     next_handover: Option<Instant>,
 }
 

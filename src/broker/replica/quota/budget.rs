@@ -53,6 +53,7 @@ impl Transfer {
     }
 }
 
+/// The token bucket of one replication quota.
 #[derive(Debug)]
 pub(super) struct Budget {
     window: Window,
@@ -113,6 +114,8 @@ impl Budget {
         self.balance = (self.balance + earned).min(credit_max);
     }
 
+    /// Returns the portion of a peer in this round, or how long it must wait if it has had one.
+    /// Nothing is charged before `record`.
     pub(super) fn grant(&mut self, peer: Peer, now: Instant) -> Grant {
         if self.bytes_per_second == UNLIMITED {
             return Grant::Bytes(usize::MAX);
@@ -130,6 +133,8 @@ impl Budget {
         Grant::Bytes((round as usize / self.peers).max(1))
     }
 
+    /// Charges the bytes of a response to the bucket, and marks the peer as served in this round if
+    /// it has used its grant.
     pub(super) fn record(&mut self, peer: Peer, transfer: Transfer, now: Instant) {
         let granted = transfer.granted as f64;
         let in_sync = transfer.in_sync as f64;

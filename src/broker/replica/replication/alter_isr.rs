@@ -49,6 +49,7 @@ impl ReplicaManager {
         }
     }
 
+    /// Sends the queued proposals to the controller and applies its decisions, in an endless loop.
     pub(super) async fn send_isr_proposals(
         &self,
         broker_epoch: i64,
@@ -112,6 +113,7 @@ impl ReplicaManager {
         proposals
     }
 
+    /// Counts and logs the controller's decision about a proposal, and passes it to the partition.
     fn apply_decision(&self, key: PartitionKey, proposal: &IsrProposal, decision: IsrDecision) {
         let Some(partition) = self.partition(key.0, key.1) else {
             return;

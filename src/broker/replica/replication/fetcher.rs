@@ -82,7 +82,9 @@ pub(super) struct Fetcher {
     backoff: Backoff,
     /// Since when the connection has served no partition.
     refused_since: Option<Instant>,
+    /// Logs that the leader denies this node access.
     denial: NodeDenialLog,
+    /// The time of the leader's last response, which the partitions share.
     responses: Arc<ResponseTime>,
     /// The limit of the quota when it was last asked for a grant.
     applied_limit: i64,
@@ -96,6 +98,7 @@ struct LogStartChange {
     new: i64,
 }
 
+/// A partition of this fetcher, with the position from which it is fetched next.
 struct Followed {
     partition: Arc<Partition>,
     position: FollowerPosition,
@@ -151,6 +154,7 @@ impl Drop for Followed {
 enum Interruption {
     /// A few partitions were added, and the request is still good for the others.
     NewPartitions,
+    /// The request is abandoned, together with its connection and its session.
     Obsolete,
 }
 
@@ -198,6 +202,8 @@ impl Fetcher {
         }
     }
 
+    /// Sends the next fetch, or takes up one that was set aside, and returns the result for each
+    /// partition. Returns `None` after a pause, a failure or an interruption.
     async fn next_results(&mut self) -> Option<Results> {
         if let Some(outcome) = self.link.resume(&mut self.unsettled) {
             return self.read_response(outcome).await;
@@ -354,6 +360,9 @@ impl Fetcher {
         }
     }
 
+    /// Closes the connection once the leader has served no partition for
+    /// `RECONNECT_AFTER_REFUSALS`. `is_refusal` is whether the last response has refused any
+    /// partition.
     fn reconnect_if_refused(&mut self, is_refusal: bool) {
         // The connection counts as useless only if the leader serves none of the partitions on it.
         let is_served = |it: &Followed| matches!(it.state, FetchState::Fetching);
@@ -425,6 +434,7 @@ impl Fetcher {
         }
     }
 
+    /// Sends one Fetch request, which the leader may hold for at most `wait_max`.
     async fn fetch(&mut self, wait_max: Duration) -> Option<Results> {
         let version = self.metadata_version.fetch_version();
         let wait_ms = wait_max
@@ -485,6 +495,9 @@ impl Fetcher {
         self.finish(outcome).await
     }
 
+    /// Waits for the response to a request, unless a change of the partitions or the end of a
+    /// request that was set aside interrupts it. `is_held` is whether the leader may delay the
+    /// response until it has records.
     async fn wait_for<T>(
         &mut self,
         exchange: &mut Exchange<T>,
@@ -514,6 +527,8 @@ impl Fetcher {
         }
     }
 
+    /// Returns the response of a request, or pauses after its failure. A closed connection is
+    /// recorded as a sign that the leader's process may have ended.
     async fn finish<T>(&mut self, outcome: Outcome<T>) -> Option<T> {
         let failure = match self.link.finish(outcome) {
             Ok(response) => return Some(response),
@@ -545,6 +560,8 @@ impl Fetcher {
         self.pause(delay).await;
     }
 
+    /// Applies a response to its partitions: appends records, truncates logs, and delays the
+    /// partitions that have failed.
     async fn apply_results(&mut self, results: Results) {
         let mut writes = FuturesUnordered::new();
         let mut truncations = Vec::new();
@@ -685,6 +702,8 @@ impl Fetcher {
         }
     }
 
+    /// Truncates a log on the blocking pool. `None` means that no offset to truncate to was found,
+    /// which counts as a failure of the partition.
     async fn truncate(&mut self, key: PartitionKey, truncation: Option<Truncation>) {
         let Some(truncation) = truncation else {
             return self.record_result(key, Err(FollowerFault::NoCommonOffset));

@@ -11,8 +11,8 @@ use crate::changed_partitions::PartitionKey;
 use barnabas_protocol::follower_fetch::{FetchSettings, FetchedRecords};
 use barnabas_protocol::records::any_batch::AnyBatches;
 
-/// A leader cuts the last batch at the size limit. A limit of several batches keeps this waste
-/// small.
+/// The smallest size limit of a granted partition, in batches. A leader cuts the last batch at the
+/// limit, and the follower discards that part, so a limit of several batches keeps the waste small.
 const BATCHES_MIN: usize = 4;
 
 /// How the quota treats a partition in the current request.
@@ -21,7 +21,9 @@ pub(super) enum Admission {
     /// The partition is not throttled, or it is in sync.
     #[default]
     Free,
+    /// The request omits the partition, which waits for its turn.
     Withheld,
+    /// The request has the partition, with a size limit from the quota.
     Granted,
 }
 
@@ -108,6 +110,8 @@ impl FollowerThrottle {
         bytes.try_into().unwrap_or(i32::MAX)
     }
 
+    /// Stores the leader's high watermark for `keeps_pace`. If a granted partition has received
+    /// records, this also ends its turn and stores the size of its batches.
     pub(super) fn record_response(
         &mut self,
         records: &FetchedRecords,

@@ -22,6 +22,7 @@ use barnabas_metadata::image::topics::{self, LeaderRecovery};
 use barnabas_metadata::record::NO_LEADER;
 use barnabas_protocol::follower_fetch::FollowerPosition;
 
+/// The value of `Hold::epoch` while there is no hold. It is below every leader epoch.
 const NOT_HELD: i32 = i32::MIN;
 
 /// The largest number of transaction markers at the end of a log that may be discarded in favor of
@@ -136,6 +137,7 @@ impl Partition {
         }
     }
 
+    /// Ends the hold of this epoch, so that the leader begins to serve requests.
     pub fn release(&self, epoch: LeaderEpoch) {
         let order = Ordering::SeqCst;
 

@@ -89,6 +89,8 @@ impl Fetchers {
         }
     }
 
+    /// Gives each followed partition to its fetcher. It starts the fetchers that are missing, and
+    /// ends those whose leader has restarted or changed its address.
     fn assign_partitions(&mut self, image: &MetadataImage) {
         let metadata_version = image.features.metadata_version();
         let listener = self.connector.listener_name();
@@ -190,6 +192,8 @@ impl Fetchers {
     }
 }
 
+/// Adds the leader's broker epoch and address to a key. Returns `None` if the leader is not
+/// registered or lacks this listener.
 fn fetcher_id(
     FetcherKey { leader, index, dir }: FetcherKey,
     listener: &str,

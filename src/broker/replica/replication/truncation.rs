@@ -106,6 +106,7 @@ impl ReplicaManager {
         }
     }
 
+    /// Removes the offsets from the checkpoints of `dir` that are too high after a truncation.
     fn lower_checkpoints(
         &self,
         partition: &Partition,
@@ -183,6 +184,8 @@ impl Partition {
         Ok(())
     }
 
+    /// Applies a truncation to the log or to its future log, and returns which of its checkpointed
+    /// offsets have decreased.
     fn truncate_log(&self, log: &mut Log, truncation: &Truncation) -> Result<Decreased, Fault> {
         let point = log.recovery_point();
         let start = log.log_start_offset();
@@ -204,7 +207,8 @@ impl Partition {
         })
     }
 
-    /// Returns whether committed records were removed.
+    /// Adjusts the high watermark and the required flush to the truncated log, wakes waiting
+    /// requests, and logs the truncation. Returns whether committed records were removed.
     fn after_truncation(&self, before: &FollowerPosition, truncation: &Truncation) -> bool {
         let offsets = self.offsets();
         let from = before.log_end_offset;

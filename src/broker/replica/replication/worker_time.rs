@@ -21,7 +21,9 @@ const PAUSE_MAX: Duration = Duration::from_secs(5);
 #[derive(Debug, Default)]
 pub(super) struct WorkerTime {
     is_response_small: bool,
+    /// The time spent on appends since the fetcher last yielded or began a response.
     used_in_turn: Duration,
+    /// Until then, all appends go to the blocking pool, because one was slow.
     paused_until: Option<Instant>,
 }
 
