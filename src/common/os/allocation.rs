@@ -26,6 +26,7 @@ pub fn is_in_memory(dir: &Path) -> bool {
 
 /// The space that a file holds. A sparse copy holds less than its length, and a missing file none.
 pub fn allocated_bytes(path: &Path) -> u64 {
+    // stat(2) counts blocks in units of 512 bytes, whatever the block size of the file system.
     fs::metadata(path).map_or(0, |meta| meta.len().min(meta.blocks() * 512))
 }
 

@@ -45,7 +45,8 @@ fn count_allocation(bytes: usize) {
     ALLOCATED_BYTES.set(ALLOCATED_BYTES.get().wrapping_add(bytes));
 }
 
-/// Runs the work of a thread that reuses its freed blocks first.
+/// Runs `work` with the block cache of this thread switched on, so that allocations reuse the
+/// blocks that it has just freed (see `block_cache.rs`). The cached blocks are freed at the end.
 pub(crate) fn with_block_cache(work: impl FnOnce()) {
     struct Close;
     impl Drop for Close {

@@ -8,9 +8,12 @@ use std::alloc::Layout;
 use std::cell::Cell;
 use std::ptr;
 
+/// The size of the largest block that is cached.
 const BLOCK_BYTES_MAX: usize = 8192;
+/// The number of size classes: 8 up to 64 bytes, and 4 for each of the 7 doublings after that.
 const CLASSES: usize = 36;
-/// With their count, the addresses fill one cache line.
+/// The number of blocks that are kept of each class. Their addresses, together with the other
+/// fields of a `Stack`, fill one cache line.
 const BLOCKS_PER_CLASS: usize = 7;
 
 thread_local! {
@@ -18,8 +21,10 @@ thread_local! {
     static STACKS: [Stack; CLASSES] = const { [const { Stack::new() }; CLASSES] };
 }
 
+/// The freed blocks of one size class. The block that was freed last is reused first.
 #[repr(align(64))]
 struct Stack {
+    /// Whether the stack accepts blocks, which it does only on the thread of a worker.
     is_open: Cell<bool>,
     len: Cell<u8>,
     blocks: [Cell<*mut u8>; BLOCKS_PER_CLASS],
@@ -33,11 +38,14 @@ pub(super) struct SizeClass {
 }
 
 impl SizeClass {
-    /// The classes are 8 bytes apart up to 64, and then four to each doubling.
+    /// The class of a layout; `None` if it is too large or needs more than the alignment of a word.
+    /// The classes are 8 bytes apart up to 64 bytes, and after that each doubling has four.
     #[inline]
     pub(super) fn of(layout: Layout) -> Option<Self> {
         let last = layout.size().wrapping_sub(1);
         (last < BLOCK_BYTES_MAX && layout.align() <= size_of::<usize>()).then(|| {
+            // The classes around this size are `1 << shift` bytes apart: a quarter of the highest
+            // power of two in `last`, but at least 8 bytes, which `| 32` ensures.
             let shift = (last | 32).ilog2() as usize - 2;
             Self {
                 index: (shift - 3) * 4 + (last >> shift),
@@ -46,6 +54,7 @@ impl SizeClass {
         })
     }
 
+    /// Removes a block of this class from the cache of this thread, if there is one.
     #[inline]
     pub(super) fn take(self) -> Option<*mut u8> {
         STACKS.with(|it| it[self.index].pop())

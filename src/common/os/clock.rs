@@ -115,9 +115,11 @@ impl<F: Future> Future for Timeout<F> {
         let had_budget = coop::has_budget_remaining();
         match this.work.poll(cx) {
             Poll::Ready(output) => Poll::Ready(Ok(output)),
-            // Work that has not had its turn must not time out.
+            // The task had no budget of tokio's cooperative scheduling left, so the work could not
+            // make progress. The timer is bound by the same budget, and cannot fire either.
             Poll::Pending if !had_budget => this.timer.poll(cx).map(|()| Err(Elapsed)),
-            // Work that uses up the turn of its task must not hide the deadline.
+            // The work may have used up the budget. The timer is polled without that limit, or work
+            // that always does so would never time out.
             Poll::Pending => pin!(coop::unconstrained(this.timer))
                 .poll(cx)
                 .map(|()| Err(Elapsed)),
@@ -167,7 +169,7 @@ impl Future for Timer {
     }
 }
 
-/// Holds this thread up for `span`; not on a runtime's thread.
+/// Blocks this thread for `duration`. It must not be called on a thread that runs async tasks.
 #[expect(
     clippy::disallowed_methods,
     reason = "all other code sleeps through this module"

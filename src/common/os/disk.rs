@@ -22,6 +22,7 @@ use barnabas_base::LockId;
 const NONBLOCKING_READ_BYTES: usize = 128 << 10;
 
 static SKIPS_SYNCS: AtomicBool = AtomicBool::new(false);
+/// The number of calls of `File::set_len` in this process (see `truncation_count`).
 static TRUNCATIONS: AtomicU64 = AtomicU64::new(0);
 
 thread_local! {
@@ -30,7 +31,8 @@ thread_local! {
     static NONBLOCKING_BYTES_LEFT: Cell<Option<usize>> = const { Cell::new(None) };
 }
 
-/// Turns all syncs of this process into nothing. Only for data that ends with the process.
+/// Makes all later syncs of this process return without doing anything. This is only safe for data
+/// that is discarded when the process ends.
 pub fn skip_all_syncs() {
     SKIPS_SYNCS.store(true, Ordering::Relaxed);
 }
@@ -46,6 +48,7 @@ pub fn truncation_count() -> u64 {
     with_truncations(|count| count.load(Ordering::SeqCst))
 }
 
+/// Passes the counter of truncations to `access`. A simulation has a counter of its own.
 #[inline]
 fn with_truncations(access: impl FnOnce(&AtomicU64) -> u64) -> u64 {
     // The simulations on other threads must not change the course of this one.
@@ -513,6 +516,7 @@ impl File {
 
     /// Writes several slices one after another from `position` on, usually in one system call.
     pub fn write_vectored_at(&self, slices: &[&[u8]], mut position: u64) -> io::Result<()> {
+        // Up to this many slices need no allocation.
         const FEW: usize = 4;
         #[cfg(any(test, feature = "sim"))]
         if is_simulated() {
@@ -535,6 +539,8 @@ impl File {
         for (slice, piece) in rest.iter_mut().zip(slices) {
             *slice = IoSlice::new(piece);
         }
+        // This drops leading empty slices. If all are empty, nothing is left to write, and a result
+        // of 0 bytes is not mistaken for an error.
         IoSlice::advance_slices(&mut rest, 0);
         while !rest.is_empty() {
             let offset = position.try_into();

@@ -18,6 +18,7 @@ use super::runtime_id::RuntimeId;
 use super::sim;
 use super::{clock, tasks};
 
+/// The time between two checks of the monitor.
 const TICK: Duration = Duration::from_millis(250);
 /// A disk that is busy during a whole tick is slow if it starts fewer operations than this for each
 /// one that runs at a time. They then take more than 25 ms on average.
@@ -41,7 +42,7 @@ pub enum DiskState {
     Stuck,
 }
 
-/// The times of one operation from which a disk has these states.
+/// How long one operation must have been running for its disk to count as hanging, and as stuck.
 #[derive(Clone, Copy, Debug)]
 pub struct DiskTimeouts {
     pub hanging: Duration,
@@ -60,17 +61,22 @@ pub enum JobError {
 pub struct DiskWatch {
     /// Operations count in two alternating periods, so that later ones cannot hide one that hangs.
     counts: PerWorker<[Counts; 2]>,
+    /// Selects the entry of `counts` in which new operations are counted.
     period: AtomicBool,
     state: AtomicU8,
     state_changed: Notify,
     has_monitor: AtomicBool,
     is_monitor_asleep: AtomicBool,
     wake_monitor: Notify,
+    /// Limits the threads of the blocking pool that read from this directory.
     readers: Arc<Semaphore>,
+    /// Limits the long reads among these to a quarter, so that short reads still find threads.
     searches: Arc<Semaphore>,
+    /// Limits the threads of the blocking pool that write to this directory.
     writers: Arc<Semaphore>,
 }
 
+/// The operations of one period. Their difference is the number that is still running.
 #[derive(Debug, Default)]
 struct Counts {
     begun: AtomicU64,
@@ -117,6 +123,7 @@ impl DiskWatch {
         OwnedOperation { watch, period }
     }
 
+    /// Counts the start of an operation in a period, and wakes the monitor if it sleeps.
     #[inline]
     fn begin_in(&self, period: bool) -> &Counts {
         let counts = &self.counts.own()[usize::from(period)];
@@ -158,8 +165,9 @@ impl DiskWatch {
         self.state() == DiskState::Stuck
     }
 
-    /// Whether a task may write on its current thread. Only a worker is replaced if that hangs, and
-    /// another runtime may be that of the monitor.
+    /// Whether a task may write on its current thread. If the write hangs on a worker, the worker
+    /// gets a new thread. Any other thread would stay blocked, and it may be the one that runs the
+    /// monitor.
     #[inline]
     pub fn allows_inline_write(&self) -> bool {
         let is_worker = RuntimeId::current() != RuntimeId::NO_WORKER;
@@ -235,6 +243,7 @@ impl DiskWatch {
         self.read(move || (job(), permit).0).await
     }
 
+    /// Waits for a permit to use one thread of the blocking pool. Fails if the disk is stuck.
     async fn thread_of(&self, threads: &Arc<Semaphore>) -> Result<OwnedSemaphorePermit, JobError> {
         let permit = match threads.clone().try_acquire_owned() {
             Ok(permit) => Some(permit),
@@ -327,6 +336,7 @@ impl DiskWatch {
     }
 }
 
+/// The sums over all threads: the operations that have ever begun, and those that are running.
 struct Totals {
     begun: u64,
     running: u64,

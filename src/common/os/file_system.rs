@@ -95,6 +95,7 @@ impl FileSystem {
     }
 }
 
+/// Whether a sync of the file system of this directory guarantees as much as a sync of each file.
 fn is_reliable(dir: &fs::File) -> bool {
     #[cfg(any(test, feature = "sim"))]
     if sim_disk::is_recording() {

@@ -69,6 +69,7 @@ pub fn set_levels<'a>(
     }
 }
 
+/// Appends the levels that were set at run time to the initial filter.
 fn build_filter<'a>(
     initial_filter: &str,
     default_level: Option<LogLevel>,
@@ -87,6 +88,7 @@ fn build_filter<'a>(
     parts.collect::<Vec<_>>().join(",")
 }
 
+/// The level of a module, or else of its nearest parent that has one, or else `Info`.
 fn nearest_level(levels: &BTreeMap<String, LogLevel>, module: &str) -> LogLevel {
     let above =
         |name: &str| name.is_empty() || module == name || module.starts_with(&format!("{name}::"));

@@ -19,12 +19,17 @@ const NODE_BYTES_MIN: usize = 128 << 20;
 /// never measures it.
 const UNMEASURED_BYTES_MAX: usize = 1 << 20;
 
+/// The result of the last measurement (see `used`).
 static USED_BYTES: AtomicUsize = AtomicUsize::new(0);
+/// The memory that all nodes of the process keep free for a failover (see `kept_for_failover`).
 static FAILOVER_BYTES: AtomicIsize = AtomicIsize::new(0);
+/// The bytes that `note_freed` has counted since it last released pages.
 static FREED_BYTES: AtomicUsize = AtomicUsize::new(0);
+/// The bytes that `expect_growth` has counted since the last measurement.
 static UNMEASURED_BYTES: AtomicUsize = AtomicUsize::new(0);
 
-/// The memory of a node with this value of `node.memory.bytes`.
+/// The memory of a node with this value of `node.memory.bytes`. A negative value stands for the
+/// limit of the machine or container.
 pub fn of_node(option: i64) -> usize {
     usize::try_from(option)
         .unwrap_or_else(|_| limit_of_node())
@@ -49,6 +54,7 @@ pub fn kept_for_failover() -> usize {
     )
 }
 
+/// Raises or lowers the memory that is kept free for a failover by `change` bytes.
 pub fn keep_for_failover(change: isize) {
     FAILOVER_BYTES.fetch_add(change, Ordering::Relaxed);
 }
@@ -148,6 +154,7 @@ fn limit_of_node() -> usize {
     share_of_node(*LIMIT)
 }
 
+/// Divides an amount for the whole process evenly among the nodes that run in it.
 fn share_of_node(bytes: u64) -> usize {
     let nodes = node_threads::current().map_or(1, |node| node.nodes_in_process);
     usize::try_from(bytes).unwrap_or(usize::MAX) / nodes

@@ -213,6 +213,7 @@ pub async fn resolve(host: &str, port: u16) -> io::Result<SocketAddr> {
     address.ok_or_else(|| io::ErrorKind::AddrNotAvailable.into())
 }
 
+/// The address for all interfaces: that of IPv6 if the system supports it, and else that of IPv4.
 fn wildcard_address(port: u16) -> SocketAddr {
     let v6 = Socket::new(Domain::IPV6, Type::STREAM, Some(Protocol::TCP)).is_ok();
     if v6 {

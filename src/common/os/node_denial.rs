@@ -28,7 +28,7 @@ impl NodeDenialLog {
         );
     }
 
-    /// Returns true at most once a minute.
+    /// Returns true at most once a minute, and then counts the warning as logged.
     pub fn is_due(&self) -> bool {
         let now = clock::now();
         let mut logged = self.0.lock();

@@ -34,6 +34,7 @@ pub struct NodeThreads {
 #[derive(Debug, Default)]
 struct State {
     mode: Mode,
+    /// The number of threads of the node that have not ended.
     threads: usize,
     /// The runtimes that may poll a task.
     active_runtimes: usize,
@@ -156,6 +157,7 @@ impl NodeThreads {
 /// A guard that counts one thread or runtime in the node's state for as long as it exists.
 struct Counted {
     node: Arc<NodeThreads>,
+    /// Selects the counter in the state.
     number: fn(&mut State) -> &mut usize,
 }
 

@@ -84,12 +84,14 @@ impl FromStr for Signal {
     }
 }
 
-/// A process has an id in the namespace of `/proc`, and one in each namespace below that.
+/// Whether a process, given the text of its `status` file, runs in a PID namespace below that of
+/// `/proc`. Its line `NSpid` then has more than one id, one for each namespace.
 fn is_nested(status: &str) -> bool {
     let ids = status.lines().find_map(|line| line.strip_prefix("NSpid:"));
     ids.is_some_and(|ids| ids.split_whitespace().count() > 1)
 }
 
+/// Reads a file of a process in `/proc` whose entries each end with a zero byte.
 fn read_strings(id: i32, file: &str) -> io::Result<Vec<String>> {
     let bytes = fs::read(format!("/proc/{id}/{file}"))?;
     let text = String::from_utf8_lossy(&bytes);

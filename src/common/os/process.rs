@@ -54,6 +54,7 @@ fn open_files() -> Option<u64> {
     const DIRECTORY: &str = "/proc/self/fd";
     // Since Linux 6.2, the size of the directory is the number of its entries.
     match fs::metadata(DIRECTORY).ok()?.len() {
+        // The listing itself needs a descriptor, which is not counted.
         0 => Some(fs::read_dir(DIRECTORY).ok()?.skip(1).count() as u64),
         count => Some(count),
     }

@@ -25,6 +25,7 @@ pub struct RegisteredSocket {
     pub(super) socket: Socket,
 }
 
+/// The registration of the socket with the event loop of one runtime.
 #[derive(Debug)]
 struct Registration {
     runtime: RuntimeId,
@@ -129,6 +130,8 @@ impl RegisteredSocket {
         })
     }
 
+    /// Returns the registration with the current runtime. A registration with another runtime is
+    /// replaced first.
     #[inline]
     fn register<'a>(
         &self,

@@ -6,12 +6,15 @@ use std::path::Path;
 use super::allocation;
 use super::disk::Disk;
 
+/// The full size of a reserve.
 const BYTES: u64 = 8 << 20;
 /// On tmpfs the reserve takes memory, and the time to allocate each page.
 const BYTES_IN_MEMORY: u64 = 512 << 10;
-/// The reserve takes at most one of this many parts of a file system.
+/// The reserve takes at most `1 / PARTS` of the size of its file system.
 const PARTS: u64 = 16;
+/// The space that the first step of a `Spending` frees. A refill allocates multiples of it.
 const STEP_BYTES_MIN: u64 = 4 << 10;
+/// The most space that one step frees.
 const STEP_BYTES_MAX: u64 = 256 << 10;
 
 /// Releases reserved space for one write. The steps start small and double, because producers would

@@ -30,7 +30,8 @@ const LOGGER: &str = "barnabas::os::tasks";
 pub struct Tasks {
     tracker: TaskTracker,
     stop: StopSignal,
-    /// Runs the tasks that other threads than workers start.
+    /// The workers that run the tasks which are started from any other thread, if the group has
+    /// any.
     workers: Weak<WorkerPool>,
 }
 
@@ -82,7 +83,8 @@ impl Tasks {
         self.spawn_boxed(name, future, own.ok());
     }
 
-    /// All tasks share this one copy of the runtime's generic code.
+    /// Starts a task, on `runtime` if one is given. The future is boxed, so that the generic code
+    /// of the runtime is compiled only once for all tasks.
     fn spawn_boxed(
         &self,
         name: &'static str,
@@ -199,7 +201,8 @@ pub fn spawn_blocking<T: Send + 'static>(
     if sim::is_active() {
         return sim::process::spawn_blocking(work);
     }
-    // The threads of background tasks allocate little, too.
+    // The calling thread may run only background tasks, and then allocates too little for the
+    // allocator to release its free pages by itself.
     memory::trim_thread();
 
     // On a worker, the job goes to the current runtime of the task's owner. The runtime of this

@@ -10,6 +10,8 @@ use tokio::sync::Semaphore;
 
 use super::{clock, per_worker, tasks};
 
+/// Whether a computation must give up if it turns out to be costly (`Short`), or may run to its end
+/// (`Long`).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Attempt {
     Short,
@@ -21,6 +23,7 @@ pub trait TimeMeter: Send + Sync {
     fn count(&self, time: Duration);
 }
 
+/// The permits for the threads of short attempts, and for the one thread of long attempts.
 #[derive(Clone, Debug)]
 pub struct TwoQueues {
     short: Arc<Semaphore>,

@@ -45,11 +45,15 @@ pub fn release() {
 /// The wake-ups from and to one worker thread.
 #[derive(Debug, Default)]
 pub(super) struct WakeUps {
+    /// The wake-ups of other threads' tasks that this thread holds back.
     held: Mutex<Vec<Arc<TaskWaker>>>,
+    /// The tasks of this thread that other threads have asked it to wake.
     received: Mutex<Vec<Waker>>,
+    /// Wakes `serve`, which passes on the `received` wake-ups.
     receiver: AtomicWaker,
 }
 
+/// The waker of a task, with the thread that runs it. Another worker can hold back its wake-up.
 #[derive(Debug)]
 struct TaskWaker {
     task: Waker,

@@ -64,6 +64,7 @@ fn open_abandoned(path: &Path, user: u32) -> Option<File> {
     (is_own && file.try_lock_shared().is_ok()).then_some(file)
 }
 
+/// Reads the file that an earlier process of this user has left, unless that process still runs.
 fn read_words(path: &Path, user: u32) -> Option<Vec<u64>> {
     let mut bytes = Vec::new();
     open_abandoned(path, user)?.read_to_end(&mut bytes).ok()?;
@@ -71,6 +72,7 @@ fn read_words(path: &Path, user: u32) -> Option<Vec<u64>> {
     Some(words.iter().copied().map(u64::from_ne_bytes).collect())
 }
 
+/// Removes the oldest files of this user that no process has locked, if there are too many.
 fn remove_abandoned(dir: &Path, user: u32) {
     let entries = fs::read_dir(dir).into_iter().flatten().flatten();
     let entries = entries.filter(|it| {

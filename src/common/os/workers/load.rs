@@ -59,6 +59,7 @@ impl WorkerLoad {
     /// Adds what a worker has done since its last report.
     pub(super) fn report(&self, before: ThreadTimes, after: ThreadTimes) {
         let cpu = after.cpu.saturating_sub(before.cpu);
+        // A burst is a report in which one worker has used more than three quarters of a core.
         let is_burst = cpu > after.now.saturating_sub(before.now) * 3 / 4;
         let mut period = self.period.lock();
         period.cpu += cpu;

@@ -260,7 +260,9 @@ impl Worker {
         self.run(future, self.index, stays_until);
     }
 
-    /// Lets this worker run a future that belongs to the worker with the index `owner`.
+    /// Lets this worker run a future that belongs to the worker with the index `owner`. The task
+    /// does not move before `stays_until`, in nanoseconds of the monotonic clock; 0 lets it move at
+    /// once.
     fn run(self: &Arc<Self>, future: BoxFuture<'static, ()>, owner: usize, stays_until: u64) {
         let state = TaskState {
             future: Some(future),
@@ -315,6 +317,8 @@ impl Worker {
         }
     }
 
+    /// Gives the worker a new thread and runtime if its thread has been in one poll for
+    /// `BLOCKED_AFTER`.
     fn replace_thread_if_blocked(self: &Arc<Self>) -> io::Result<()> {
         let mut state = self.state.lock();
         if state.time_in_poll() < BLOCKED_AFTER {
@@ -344,6 +348,7 @@ impl Worker {
         Ok(())
     }
 
+    /// Hands all tasks of this worker to its current thread, except for one that is being polled.
     fn move_all_to_current_thread(&self) {
         let tasks: Vec<_> = self
             .state

@@ -54,6 +54,7 @@ impl WorkerThread {
         if self.load.is_spread() { owner } else { 0 }
     }
 
+    /// Reports the times of this thread since its last report, and sets the time of the next one.
     #[cold]
     fn report_load(&self, now_nanos: u64) {
         NEXT_REPORT.set(now_nanos + u64::from(REPORT_INTERVAL.subsec_nanos()));
