@@ -407,14 +407,15 @@ impl Reserved {
         {
             return true;
         }
-        let may_exceed = self.exceeds.is_some() || (is_first && self.may_exceed(bytes, purpose));
+        let may_exceed =
+            self.exceeds.is_some() || (is_first && self.try_claim_excess(bytes, purpose));
         may_exceed && self.account.take_within(bytes, usize::MAX)
     }
 
     /// Tries to claim the right to exceed the level of `purpose`, for the first reservation of a
     /// queue whose bytes do not fit. Only one reservation per purpose has that right, and keeps it
     /// until it is dropped. A small request is let through without claiming it.
-    fn may_exceed(&mut self, bytes: usize, purpose: Purpose) -> bool {
+    fn try_claim_excess(&mut self, bytes: usize, purpose: Purpose) -> bool {
         let account = &*self.account;
         let capacity = account.capacity.load(Relaxed);
         let used = account.used.load(SeqCst);
