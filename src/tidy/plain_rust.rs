@@ -70,7 +70,12 @@ fn has_needless_brackets(code: &str) -> bool {
         let is_field = inside.starts_with(char::is_alphabetic)
             && inside.chars().all(is_in_field)
             && !inside.contains("..");
-        !is_call && is_field && rest.trim_start().starts_with('.') && !rest.starts_with("..")
+        let member = rest.trim_start().strip_prefix('.');
+        let is_in_string = line[..start].contains('"');
+        !is_call
+            && !is_in_string
+            && is_field
+            && member.is_some_and(|it| it.starts_with(char::is_alphabetic))
     })
 }
 
@@ -108,7 +113,7 @@ fn no_field_stands_in_needless_brackets() {
 fn the_product_binds_no_long_closure_to_a_name() {
     let mut found = Vec::new();
     for (file, text) in FILES.iter() {
-        if !file.ends_with("_test.rs") {
+        if !file.ends_with("_test.rs") && !file.contains("testkit") {
             let code = text.split("mod tests {").next().unwrap();
             found.extend(violations(file, code, binds_long_closure));
         }
