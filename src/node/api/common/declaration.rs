@@ -74,8 +74,8 @@ macro_rules! apis {
     (@typed $subject:ident, $request:ident, Controller, $handler:path) => {};
     (@typed $subject:ident, $request:ident, $($rest:tt)+) => {
         impl $crate::serve::BrokerRequest<$subject> for $request {
-            fn decode_body(body: &bytes::Bytes, version: i16) -> Option<Self> {
-                kafka_protocol::protocol::Decodable::decode(&mut body.clone(), version).ok()
+            fn decode_body(call: &$crate::serve::ReceivedRequest, version: i16) -> Option<Self> {
+                kafka_protocol::protocol::Decodable::decode(&mut call.body.clone(), version).ok()
             }
 
             fn handle(

@@ -89,7 +89,7 @@ pub trait Refuse<Subject> {
 /// between them. The table of the subject implements this, so that no step is compiled twice.
 pub trait BrokerRequest<Subject>: Refuse<Subject> + Sized {
     /// Returns `None` for a malformed body.
-    fn decode_body(body: &Bytes, version: i16) -> Option<Self>;
+    fn decode_body(call: &ReceivedRequest, version: i16) -> Option<Self>;
 
     /// Calls the handler.
     fn handle(context: RequestContext, request: Arc<Self>) -> Handling<Self::Response>;

@@ -4,7 +4,6 @@
 use std::any::Any;
 use std::sync::Arc;
 
-use bytes::Bytes;
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 
@@ -12,7 +11,7 @@ use super::injection::{Amend, Failure, Injectable, Injection};
 use super::selection::{Part, PartKinds};
 use barnabas_api_common::boxed_response::BoxedResponse;
 use barnabas_api_common::context::RequestContext;
-use barnabas_api_common::serve::Reply;
+use barnabas_api_common::serve::{ReceivedRequest, Reply};
 use barnabas_protocol::error::ErrorCode;
 
 /// What injected faults need of an API.
@@ -20,7 +19,7 @@ use barnabas_protocol::error::ErrorCode;
 pub struct ClientApi {
     pub parts: PartKinds,
     /// Returns `None` for a malformed body.
-    pub(crate) decode: fn(&Bytes, i16) -> Option<Box<dyn AnyRequest>>,
+    pub(crate) decode: fn(&ReceivedRequest, i16) -> Option<Box<dyn AnyRequest>>,
 }
 
 /// A decoded request of any API. The methods call those of `Injectable` and `Refuse`.
@@ -40,8 +39,11 @@ pub(crate) trait AnyRequest: Send + Sync {
     ) -> BoxFuture<'static, Reply<BoxedResponse>>;
 }
 
-pub(super) fn decode<R: Injectable>(body: &Bytes, version: i16) -> Option<Box<dyn AnyRequest>> {
-    let request = R::decode_body(body, version)?;
+pub(super) fn decode<R: Injectable>(
+    call: &ReceivedRequest,
+    version: i16,
+) -> Option<Box<dyn AnyRequest>> {
+    let request = R::decode_body(call, version)?;
     Some(Box::new(Decoded { request }))
 }
 

@@ -41,7 +41,7 @@ pub fn intercept(
     call: ReceivedRequest,
     exempt: fn(RequestContext, ReceivedRequest) -> ReplyFuture,
 ) -> ReplyFuture {
-    let decoded = (api.decode)(&call.body, ctx.version);
+    let decoded = (api.decode)(&call, ctx.version);
     let Some(mut request) = decoded.filter(|request| !request.is_replication()) else {
         return exempt(ctx, call);
     };
