@@ -1,4 +1,4 @@
-//! The handlers with which operators manage topics, partitions, options and access.
+//! The handlers with which operators manage topics, partitions, options, groups and access.
 //!
 //! - `table`: these APIs with their versions, listeners and handlers.
 //! - `topics`: creates and deletes topics, and adds partitions.
@@ -10,12 +10,15 @@
 //! - `elections`: elects the leaders of partitions.
 //! - `reassignments`: moves replicas between brokers.
 //! - `log_dirs`: describes log directories, and moves replicas between them.
+//! - `groups`: describes and deletes groups and their offsets.
+//! - `transactions`: describes transactions and producers.
 //! - `security`: SASL, ACLs and quotas.
 //! - `telemetry`: the metrics that clients push.
 
 pub(crate) mod config_changes;
 pub(crate) mod configs;
 pub(crate) mod elections;
+mod groups;
 mod listener_checks;
 pub(crate) mod log_dirs;
 pub(crate) mod loggers;
@@ -25,3 +28,4 @@ pub(crate) mod security;
 pub mod table;
 pub(crate) mod telemetry;
 pub(crate) mod topics;
+mod transactions;

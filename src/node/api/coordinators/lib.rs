@@ -4,6 +4,6 @@
 //! - `groups`: groups and their offsets.
 //! - `transactions`: producer ids and transactions.
 
-pub(crate) mod groups;
+pub mod groups;
 pub mod table;
 pub(crate) mod transactions;

@@ -1,31 +1,17 @@
-//! ShareGroupHeartbeat: version 1. ShareGroupDescribe: version 1. Both belong to share groups
-//! (KIP-932), and are refused with UNSUPPORTED_VERSION while the cluster does not serve these.
+//! ShareGroupHeartbeat: version 1. It is refused with UNSUPPORTED_VERSION while the cluster does not
+//! serve share groups (KIP-932).
 
 use std::sync::{Arc, LazyLock};
 
-use kafka_protocol::messages::share_group_describe_response::{
-    Assignment as DescribedAssignment, DescribedGroup, Member,
-    TopicPartitions as DescribedPartitions,
-};
 use kafka_protocol::messages::share_group_heartbeat_response::{Assignment, TopicPartitions};
-use kafka_protocol::messages::{
-    GroupId, ShareGroupDescribeRequest, ShareGroupDescribeResponse, ShareGroupHeartbeatRequest,
-    ShareGroupHeartbeatResponse,
-};
-use kafka_protocol::protocol::StrBytes;
+use kafka_protocol::messages::{ShareGroupHeartbeatRequest, ShareGroupHeartbeatResponse};
 
-use super::classic::distinct_groups;
-use super::described::{authorize_assigned_topics, describe_groups};
-use crate::table::CoordinatorApis;
 use barnabas_api_common::context::RequestContext;
-use barnabas_api_common::serve::{Refuse, Reply};
-use barnabas_api_common::text::{specific_error_message, stored_text, to_arc_str, topic_name};
+use barnabas_api_common::serve::Reply;
+use barnabas_api_common::text::to_arc_str;
 use barnabas_base::logging::warn;
-use barnabas_coordinator::group::requests::{
-    DescribeShareGroups, DescribedShareGroup, DescribedShareMember, ShareHeartbeat,
-};
+use barnabas_coordinator::group::requests::ShareHeartbeat;
 use barnabas_coordinator::share_settings::serves_share_groups;
-use barnabas_metadata::image::MetadataImage;
 use barnabas_metadata::image::features::SHARE_VERSION;
 use barnabas_os::node_denial::NodeDenialLog;
 use barnabas_protocol::error::{ErrorCode, Refusal};
@@ -37,7 +23,7 @@ const LOGGER: &str = "barnabas::api::groups::share";
 const MEMBER_ID_LENGTH_MAX: usize = 36;
 
 /// Refuses a request while share groups are disabled.
-pub(super) fn check_enabled(ctx: &RequestContext) -> Result<(), ErrorCode> {
+pub fn check_enabled(ctx: &RequestContext) -> Result<(), ErrorCode> {
     if serves_share_groups(ctx.image(), ctx.node.options.startup_config()) {
         Ok(())
     } else {
@@ -102,82 +88,4 @@ pub(crate) async fn heartbeat(
         .with_heartbeat_interval_ms(interval_ms)
         .with_assignment(assignment)
         .into())
-}
-
-impl Refuse<CoordinatorApis> for ShareGroupDescribeRequest {
-    type Response = ShareGroupDescribeResponse;
-
-    fn refuse(&self, _version: i16, refusal: &Refusal) -> ShareGroupDescribeResponse {
-        let groups = self.group_ids.iter().map(|id| refused_group(id, refusal));
-        ShareGroupDescribeResponse::default().with_groups(groups.collect())
-    }
-}
-
-pub(crate) async fn describe(
-    ctx: RequestContext,
-    request: Arc<ShareGroupDescribeRequest>,
-) -> Result<Reply<ShareGroupDescribeResponse>, Refusal> {
-    check_enabled(&ctx)?;
-    let describe = |groups| DescribeShareGroups { groups };
-    // A description is much larger than a group id, so a repeated id is described only once.
-    let found = describe_groups(&ctx, &distinct_groups(&request.group_ids), describe).await;
-    let groups = found.into_iter().map(|(id, found)| {
-        let described = found.and_then(|group| described_group(&ctx, &id, &group));
-        let requested = request.include_authorized_operations && described.is_ok();
-        described
-            .unwrap_or_else(|refusal| refused_group(&id, &refusal))
-            .with_authorized_operations(ctx.operations_if(requested, Resource::Group(&id)))
-    });
-    Ok(ShareGroupDescribeResponse::default()
-        .with_groups(groups.collect())
-        .into())
-}
-
-fn refused_group(id: &GroupId, refusal: &Refusal) -> DescribedGroup {
-    DescribedGroup::default()
-        .with_error_code(refusal.code.code())
-        .with_error_message(specific_error_message(refusal))
-        .with_group_id(id.clone())
-}
-
-fn described_group(
-    ctx: &RequestContext,
-    id: &GroupId,
-    group: &DescribedShareGroup,
-) -> Result<DescribedGroup, Refusal> {
-    let members = group.members.iter();
-    authorize_assigned_topics(ctx, members.clone().flat_map(|it| it.assigned.keys()))?;
-    Ok(DescribedGroup::default()
-        .with_group_id(id.clone())
-        .with_group_state(StrBytes::from_static_str(group.state))
-        .with_assignor_name(StrBytes::from_static_str(group.assignor))
-        .with_group_epoch(group.epoch)
-        .with_assignment_epoch(group.assignment_epoch)
-        .with_members(Vec::from_iter(
-            members.map(|it| described_member(ctx.image(), it)),
-        )))
-}
-
-/// Deleted topics are omitted from the assignment.
-fn described_member(image: &MetadataImage, member: &DescribedShareMember) -> Member {
-    let assigned = member.assigned.iter().filter_map(|(id, partitions)| {
-        let described = DescribedPartitions::default()
-            .with_topic_name(topic_name(&image.topics.topic_by_id(*id)?.name))
-            .with_topic_id(id.0.into());
-        Some(described.with_partitions(partitions.iter().copied().collect()))
-    });
-    Member::default()
-        .with_member_id(stored_text(&member.member))
-        .with_member_epoch(member.epoch)
-        .with_rack_id(member.rack.as_ref().map(stored_text))
-        .with_client_id(stored_text(&member.client.id))
-        .with_client_host(stored_text(&member.client.host))
-        .with_subscribed_topic_names(
-            member
-                .topics
-                .iter()
-                .map(|it| stored_text(it).into())
-                .collect(),
-        )
-        .with_assignment(DescribedAssignment::default().with_topic_partitions(assigned.collect()))
 }

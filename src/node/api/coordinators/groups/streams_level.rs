@@ -26,7 +26,7 @@ const LOGGER: &str = "barnabas::api::groups::streams_level";
 const TIMEOUT_MS: u16 = 3000;
 
 /// Refuses a request while streams groups are disabled.
-pub(super) fn check_enabled(ctx: &RequestContext) -> Result<(), ErrorCode> {
+pub fn check_enabled(ctx: &RequestContext) -> Result<(), ErrorCode> {
     if is_configured(ctx) && (has_level(ctx.image()) || is_alone(ctx)) {
         Ok(())
     } else {

@@ -13,7 +13,7 @@ use kafka_protocol::messages::{
 };
 use kafka_protocol::protocol::StrBytes;
 
-use crate::table::CoordinatorApis;
+use crate::table::AdminApis;
 use barnabas_api_common::context::{NodeContext, RequestContext};
 use barnabas_api_common::serve::{Refuse, Reply};
 use barnabas_api_common::text::{stored_text, to_arc_str, to_str_bytes, topic_name};
@@ -24,7 +24,7 @@ use barnabas_os::{clock, clock_jumps};
 use barnabas_protocol::error::{ErrorCode, Refusal};
 use barnabas_security::acl::{Operation, Resource};
 
-impl Refuse<CoordinatorApis> for DescribeTransactionsRequest {
+impl Refuse<AdminApis> for DescribeTransactionsRequest {
     type Response = DescribeTransactionsResponse;
 
     fn refuse(&self, _version: i16, refusal: &Refusal) -> DescribeTransactionsResponse {

@@ -26,11 +26,11 @@ use kafka_protocol::messages::{
     DescribeShareGroupOffsetsResponse, TopicName,
 };
 
-use super::share::check_enabled;
-use crate::table::CoordinatorApis;
+use crate::table::AdminApis;
 use barnabas_api_common::context::RequestContext;
 use barnabas_api_common::serve::{Refuse, Reply};
 use barnabas_api_common::text::{error_message, specific_error_message, to_arc_str, topic_name};
+use barnabas_api_coordinators::groups::share::check_enabled;
 use barnabas_base::TopicId;
 use barnabas_coordinator::group::modern::assignment::Assignment;
 use barnabas_coordinator::group::requests::{
@@ -44,7 +44,7 @@ use barnabas_protocol::error::{ErrorCode, Refusal};
 use barnabas_security::acl::{Operation, Resource};
 use barnabas_security::audit::Change;
 
-impl Refuse<CoordinatorApis> for DescribeShareGroupOffsetsRequest {
+impl Refuse<AdminApis> for DescribeShareGroupOffsetsRequest {
     type Response = DescribeShareGroupOffsetsResponse;
 
     fn refuse(&self, _version: i16, refusal: &Refusal) -> Self::Response {
