@@ -159,7 +159,9 @@ impl TieredStorage {
         let epochs = partition.reader().epochs();
         let age_max_ms =
             RetentionLimits::from_config(&partition.reader().config(), clock::wall_ms()).age_ms;
-        // The log start may never pass a segment that the log has replaced by other records.
+        // After an unclean election, a segment of an earlier leader epoch can have records that the
+        // log has replaced by others. The log start might never pass its end, so it expires by its
+        // age, once the part on which it agrees with the log lies below the log start.
         let is_hidden_and_old = |it: &RemoteSegment| {
             let age_ms = clock::wall_ms().saturating_sub(it.max_timestamp_ms.max(it.started_ms));
             age_max_ms.is_some_and(|max| age_ms > max)

@@ -286,6 +286,8 @@ impl DiskWatch {
             overdue_ticks = if is_overdue { overdue_ticks + 1 } else { 0 };
             let after = self.totals();
             let concurrent = before.running.min(after.running);
+            // The count falls half as fast as it rises, so a disk stays slow for twice as long as
+            // its trouble has lasted, and workers do not return to one that stalls repeatedly.
             slow_ticks = if is_overdue
                 || after.begun - before.begun < concurrent * OPERATIONS_PER_TICK_MIN
             {

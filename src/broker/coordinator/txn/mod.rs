@@ -520,6 +520,9 @@ impl Machine for TxnMachine {
             return;
         };
         let id = &record.transactional_id;
+        // An id that was loaded from the log is in doubt (`unconfirmed`): if the log has lost its
+        // tail, the producer may be in a transaction that is not recorded here. A record that
+        // initializes the producer or decides its transaction shows that the state is current.
         let is_confirmed = record.value.as_ref().is_none_or(|it| match it.state {
             TxnState::Empty => true,
             // A decision normally ends the doubt, but an abort with a raised epoch does not. The

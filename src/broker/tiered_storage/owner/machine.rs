@@ -304,8 +304,9 @@ impl Ownership {
         }
     }
 
-    /// The token is committed to the topic before the owner record names it. In the other order, a
-    /// crash in between would fence the owner itself.
+    /// Continues a renewal whose new token is in the topic: the owner record, which the check has
+    /// `accepted`, is now replaced by one that names the token. In the other order, a crash in
+    /// between would fence the owner itself.
     pub(super) fn after_append(
         &mut self,
         accepted: Accepted,

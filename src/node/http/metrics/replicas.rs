@@ -245,6 +245,8 @@ impl Replica {
         self.is_leader && self.state.isr.len() < self.state.replicas.len()
     }
 
+    /// Describes this replica for the choice of the partitions that get series of their own, which
+    /// prefers troubled ones and then those with the most traffic.
     fn candidate(&self) -> Candidate<(TopicId, i32)> {
         Candidate {
             key: (self.partition.topic_id, self.partition.name.partition),

@@ -92,6 +92,7 @@ impl GroupMachine {
         }
         let classic = self.classic(&req.group_id).cloned();
         let changes = step.changes;
+        // A heartbeat has a reason only if it raises the group epoch.
         let is_new_epoch = step.reason.is_some();
         self.once_appended(ctx, move |machine, ctx| {
             if let Some(classic) = classic {
