@@ -50,7 +50,8 @@ pub enum TieredCommand {
     /// Test that a broker can use its remote store.
     ///
     /// The command writes, reads, lists and deletes two objects of its own. It needs no running
-    /// broker, and disturbs none. The exit code is 1 if a step fails.
+    /// broker, and disturbs none. The exit code is 1 if a step fails. It does not check which
+    /// cluster owns the store; `compare` does.
     CheckStore(BrokerArgs),
     /// Compare the logs of a running cluster with the objects in its store.
     ///
