@@ -88,7 +88,7 @@ pub(crate) struct Durability {
     pub(super) has_failed: AtomicBool,
     /// Held while a flush for waiting requests is running.
     pub(super) flush_lock: tokio::sync::Mutex<()>,
-    /// Held by the thread that syncs, for flushes of every kind. It is taken before the log's lock.
+    /// Held during `flush_with`, so that its syncs do not overlap. It is taken before the log's lock.
     pub(super) sync_lock: Mutex<()>,
     /// Signals the end of each successful flush.
     pub(super) flushed: Notify,
