@@ -2,7 +2,8 @@
 
 use std::time::Duration;
 
-use kafka_protocol::messages::DescribeClusterRequest;
+use kafka_protocol::messages::update_features_request::FeatureUpdateKey;
+use kafka_protocol::messages::{DescribeClusterRequest, UpdateFeaturesRequest};
 use protocol_tests::cluster::{Cluster, Roles};
 use protocol_tests::recording::assert_same_as_kafka;
 use protocol_tests::stock::{ToolCall, calls, mask_after, mask_broker, step};
@@ -10,7 +11,8 @@ use protocol_tests::timeouts::SHORT_SESSION;
 use protocol_tests::tool_comparison::{ToolSession, tools_key};
 use protocol_tests::tools::start_stock_tool;
 use protocol_tests::transcript::Transcript;
-use protocol_tests::wire::Connection;
+use protocol_tests::wait::wait_until;
+use protocol_tests::wire::{Connection, str_bytes};
 use protocol_tests::{Broker, BrokerKind};
 
 #[test]
@@ -64,6 +66,7 @@ fn stop_restart_and_remove_a_broker(kind: BrokerKind) -> Transcript {
         &["--create --topic four --replication-factor 4"],
     );
     let steps = [&topics[..], &features, &directories, &creation].concat();
+    wait_until_kraft_version_can_rise(&cluster);
     run(&mut session, &cluster, &steps);
 
     stop_third_node(&mut cluster);
@@ -104,6 +107,20 @@ fn replica_verification_finds_equal_replicas() {
         |line: &str| line.contains("max lag is 0") && line.ends_with("among 2 partitions");
     tool.wait_for_line(0, is_report, Duration::from_secs(60));
     assert!(!tool.output().contains("match"), "{}", tool.output());
+}
+
+/// Kafka refuses the upgrade until each voter has reported its versions to the leader.
+fn wait_until_kraft_version_can_rise(cluster: &Cluster) {
+    let update = FeatureUpdateKey::default()
+        .with_feature(str_bytes("kraft.version"))
+        .with_max_version_level(1);
+    let request = UpdateFeaturesRequest::default()
+        .with_feature_updates(vec![update])
+        .with_validate_only(true);
+    let mut client = cluster.connect(1);
+    wait_until("the voters support kraft.version 1", || {
+        client.call(2, &request).error_code == 0
+    });
 }
 
 fn prepare(kind: BrokerKind) -> Cluster {
