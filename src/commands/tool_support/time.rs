@@ -1,6 +1,6 @@
 //! Dates and durations in the format of ISO 8601, as `--to-datetime` and `--by-duration` have them.
 
-use chrono::{DateTime, Datelike, NaiveDate, Timelike};
+use chrono::{DateTime, Datelike, NaiveDate, Timelike, Utc};
 use regex_lite::Regex;
 
 use crate::exception::Exception;
@@ -119,39 +119,41 @@ fn seconds_ms(text: &str) -> Option<i64> {
 pub fn format_datetime(pattern: &str, ms: i64) -> Result<String, Exception> {
     let time = DateTime::from_timestamp_millis(ms).unwrap_or_default();
     let mut out = String::new();
-    for (place, part) in pattern.split('\'').enumerate() {
-        // Odd parts were between quotes, and are literal text. An empty one stands for a quote.
-        if place % 2 == 1 {
-            out.push_str(if part.is_empty() { "'" } else { part });
-            continue;
-        }
-        let letters: Vec<char> = part.chars().collect();
-        for run in letters.chunk_by(PartialEq::eq) {
-            let number = match (run[0], run.len()) {
-                ('y', 2) => time.year().unsigned_abs() % 100,
-                ('y', _) => time.year().unsigned_abs(),
-                ('M', ..=2) => time.month(),
-                ('d', _) => time.day(),
-                ('H', _) => time.hour(),
-                ('m', _) => time.minute(),
-                ('s', _) => time.second(),
-                ('S', _) => time.timestamp_subsec_millis(),
-                (letter, _) if letter.is_ascii_alphabetic() => {
-                    let field = String::from_iter(run);
-                    let why = format!(
-                        "The date format has {field}; this tool knows y, MM, d, H, m, s and S"
-                    );
-                    return Err(Exception::illegal_argument(why));
-                }
-                _ => {
-                    out.extend(run);
-                    continue;
-                }
-            };
+    let mut is_quoted = false;
+    let characters: Vec<char> = pattern.chars().collect();
+    for run in characters.chunk_by(PartialEq::eq) {
+        if run[0] == '\'' {
+            // Two quotes stand for one, also in quoted text. A single one begins or ends such text.
+            out += &"'".repeat(run.len() / 2);
+            is_quoted ^= run.len() % 2 == 1;
+        } else if is_quoted || !run[0].is_ascii_alphabetic() {
+            out.extend(run);
+        } else {
+            let number = date_field(time, run)?;
             out += &format!("{number:0width$}", width = run.len());
         }
     }
     Ok(out)
+}
+
+/// Returns the number that a run of equal letters in a pattern stands for.
+fn date_field(time: DateTime<Utc>, letters: &[char]) -> Result<u32, Exception> {
+    Ok(match (letters[0], letters.len()) {
+        ('y', 2) => time.year().unsigned_abs() % 100,
+        ('y', _) => time.year().unsigned_abs(),
+        ('M', ..=2) => time.month(),
+        ('d', _) => time.day(),
+        ('H', _) => time.hour(),
+        ('m', _) => time.minute(),
+        ('s', _) => time.second(),
+        ('S', _) => time.timestamp_subsec_millis(),
+        _ => {
+            let field = String::from_iter(letters);
+            let why =
+                format!("The date format has {field}; this tool knows y, MM, d, H, m, s and S");
+            return Err(Exception::illegal_argument(why));
+        }
+    })
 }
 
 #[cfg(test)]
@@ -187,6 +189,7 @@ mod tests {
             printed("yyyy-MM-dd'T'HH:mm:ss:SSS yy").unwrap(),
             "2026-12-22T10:30:00:007 26"
         );
+        assert_eq!(printed("HH 'o''clock' ''mm").unwrap(), "10 o'clock '30");
         assert_eq!(printed("MMM"), None);
     }
 
