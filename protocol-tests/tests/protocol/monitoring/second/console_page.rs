@@ -4,13 +4,13 @@ use std::fs;
 use std::process::Command;
 
 use protocol_tests::broker::{BrokerKind, free_port};
+use protocol_tests::browser::start_browser;
 use protocol_tests::cluster::{Cluster, Roles};
 use protocol_tests::dev::DevCluster;
 use protocol_tests::installation::tests_dir;
 use protocol_tests::process::{RunningProgram, run};
 use protocol_tests::registry::Registry;
 use protocol_tests::timeouts::SHORT_SESSION;
-use protocol_tests::tools::start_node_script;
 use protocol_tests::wait::LIMIT;
 use protocol_tests::{share, skip_unless_barnabas, streams};
 
@@ -43,11 +43,7 @@ fn a_browser_logs_in_reads_schemas_and_uses_the_controls() {
         console_url(&read_only),
     ];
     let urls = urls.each_ref().map(String::as_str);
-    expect_success(&start_node_script(
-        "console-dev.js",
-        &secured.broker(1),
-        &urls,
-    ));
+    expect_success(&start_browser("console-dev.js", &secured.broker(1), &urls));
 }
 
 #[test]
@@ -55,7 +51,7 @@ fn a_browser_shows_and_resets_partitions_without_an_offset() {
     skip_unless_barnabas!();
     let dev = DevCluster::start_with(1, &[]);
     dev.connect(1).create_topic_with_leaders("backlog", 3);
-    let browser = start_node_script("console-lag.js", &dev.broker(1), &[&console_url(&dev)]);
+    let browser = start_browser("console-lag.js", &dev.broker(1), &[&console_url(&dev)]);
     expect_success(&browser);
 }
 
@@ -128,7 +124,7 @@ mod release {
         let killed = controller % 3 + 1;
         let third = killed % 3 + 1;
         let arguments = [url(controller), url(third), &killed.to_string()];
-        let mut browser = start_node_script("console-tasks.js", cluster.node(third), &arguments);
+        let mut browser = start_browser("console-tasks.js", cluster.node(third), &arguments);
         wait_for_steps(&browser, "waiting for the kill");
         cluster.kill(killed);
         browser.write_line("killed");

@@ -5,11 +5,11 @@ use std::net::TcpStream;
 use std::process::Command;
 
 use protocol_tests::broker::free_port;
+use protocol_tests::browser::start_browser;
 use protocol_tests::installation::tools_dir;
 use protocol_tests::process::RunningProgram;
 use protocol_tests::shop::{Opening, Shop};
 use protocol_tests::skip_unless_barnabas;
-use protocol_tests::tools::start_node_script;
 use protocol_tests::wait::wait_until;
 
 use crate::monitoring::second::console_page::expect_success;
@@ -62,7 +62,7 @@ fn for_an_administrator_and_a_restricted_user() {
         TcpStream::connect(format!("127.0.0.1:{}", ports[4])).is_ok()
     });
 
-    expect_success(&start_node_script(
+    expect_success(&start_browser(
         "console-shop.js",
         machines.cluster.node(1),
         &[&machines.administrator(), &ports.join(",")],
