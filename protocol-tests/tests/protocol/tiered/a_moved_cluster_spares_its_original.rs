@@ -1,5 +1,5 @@
-//! Clusters that start on copied disks or other machines while their original is stopped. Nothing tells
-//! such a copy from a move.
+//! Clusters that start on copied disks or other machines while their original is stopped. Such a copy
+//! looks exactly like a move.
 
 use std::fs;
 use std::time::Duration;
@@ -117,6 +117,35 @@ fn an_original_that_returns_has_all_its_records_and_goes_on() {
     expect_of(&original, "tiered compare", 0, &[]);
     copy.restart();
     copy.wait_for_log("is only read");
+}
+
+#[test]
+fn an_original_keeps_its_records_although_its_copy_has_been_copied() {
+    skip_unless_barnabas!();
+    let store = Store::new();
+    let (mut first_copy, mut original) = moved_node(&store);
+    first_copy.stop();
+    let mut second_copy = copy_of(&first_copy, &store);
+    second_copy.restart();
+    second_copy.wait_for_log(MOVED);
+    wait_until("the record drops the original", || {
+        owner_of(&store)["other"]["follows_another"] == true
+    });
+    second_copy.stop();
+
+    original.restart();
+    original.wait_for_log("has moved twice");
+    second_copy.set_option("remote.log.storage.move.delay.ms", "0");
+    second_copy.restart();
+    assert_deletion_waits(&second_copy, &store, 4, SHARED);
+    second_copy.stop();
+    assert_log(&mut Connection::open(&original), 0..10);
+
+    let plan = "t-0: delete 2 segments that the other cluster has uploaded";
+    expect_of(&original, TAKE_OVER, 1, &[plan, "--give-up-newer-records"]);
+    let forced = format!("{TAKE_OVER} --give-up-newer-records");
+    expect_of(&original, &forced, 0, &["This cluster owns"]);
+    assert_owns(&original, 10);
 }
 
 #[test]

@@ -9,15 +9,15 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
-use super::clusters::{Broker, Sharing, Wait};
+use super::clusters::{Broker, Clusters, Sharing, Wait};
 use super::machine::{Context, FormerUse, Goal, Ownership, Permit, ReadOnly, Step};
-use super::record::{self, FencingToken, Owner, Usage};
+use super::record::{self, FencingToken, OWNER_KEY, Owner, Usage};
 use super::stored::{self, TOKEN_PARTITION};
 use crate::fault::Fault;
 use crate::list::follower::{Followed, Freshness};
 use crate::list::state::ListState;
 use crate::storage::{TieredStorage, is_tiered_in};
-use barnabas_base::logging::{debug, info};
+use barnabas_base::logging::{debug, info, warn};
 use barnabas_base::{TopicId, Uuid};
 use barnabas_config::remote_store::StoreLocation;
 use barnabas_os::{clock, random};
@@ -206,9 +206,13 @@ impl TieredStorage {
                     let is_found = self.is_original_at(&address).await;
                     machine.after_original_search(check, address, is_found, &self.context())
                 }
-                Step::FindOwnToken(accepted, token) => {
+                Step::FindTokenOfOther(check, token) => {
                     let writer = self.find_token(token).await?;
-                    accepted.after_own_token_search(writer.is_some())
+                    check.after_search_for_other(writer.is_some(), &self.context())
+                }
+                Step::MarkShared(owner, clusters) => {
+                    self.mark_shared(&owner, clusters).await;
+                    Step::Fenced(ReadOnly::Behind)
                 }
                 Step::Accepted(accepted) => {
                     let context = self.context();
@@ -333,6 +337,19 @@ impl TieredStorage {
         };
         let claimed = Owner::new(cluster_id, store_id, Usage::Unused);
         claimed.claim(&self.objects).await
+    }
+
+    async fn mark_shared(&self, owner: &Owner, clusters: Clusters) {
+        match owner.replace(&self.objects, owner.usage, clusters).await {
+            Ok(true) => warn!(
+                store = %self.location,
+                "a cluster that has moved twice has taken the store, and may be a copy of this one. \
+                 It now keeps all objects. Stop one of the two for good, and run `barnabas tiered \
+                 take-over` for the other"
+            ),
+            Ok(false) => debug!("the owner record has changed, so it is marked in the next round"),
+            Err(fault) => self.report("the store is not marked as shared", OWNER_KEY, &fault),
+        }
     }
 
     /// The objects are listed before the topic is read. A segment is announced in the topic before

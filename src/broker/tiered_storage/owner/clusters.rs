@@ -54,11 +54,13 @@ pub struct OtherCluster {
     pub(super) brokers: Brokers,
     /// When the wait for it began.
     pub since_ms: i64,
-    /// Whether both clusters have run since then, which proves that there are two.
+    /// Whether it has run since then, or a third cluster has. That proves that the owner is not the
+    /// only cluster.
     pub has_returned: bool,
     /// Whether it has displaced an earlier other cluster whose wait was not over. The wait then
-    /// protects that one too, so it goes on even if this one proves to be no separate cluster.
-    follows_another: bool,
+    /// protects that one too, so it goes on even if this one proves to be no separate cluster. See
+    /// also [`Clusters::after_objection`].
+    pub follows_another: bool,
 }
 
 /// Why no object may be deleted.
@@ -190,6 +192,29 @@ impl Clusters {
                 follows_another: false,
             }),
         })
+    }
+
+    /// The clusters after a fenced broker has objected to the end of a wait, or `None` if it has no
+    /// reason to. `has_token_of_other` is whether its cluster has the last token of `other`.
+    ///
+    /// The record has room for two clusters, so it drops one if the waiting cluster moves again.
+    /// That one cannot return, but it still needs its objects. It therefore marks the store as
+    /// shared, which stops all deletions until an operator decides. Two clusters can be dropped:
+    ///
+    /// - After a second copy of the disks, it is the first original. The record keeps nothing by
+    ///   which to recognize it, so every fenced broker objects.
+    /// - After a change of hosts alone, it is the waiting cluster on its former hosts. It has the
+    ///   same files as the brokers in the record. An old snapshot has those too, but lacks the
+    ///   token of the original, and must not stop the deletions after an ordinary move.
+    pub(super) fn after_objection(&self, broker: Broker, has_token_of_other: bool) -> Option<Self> {
+        let mut next = self.clone();
+        let other = next.other.as_mut().filter(|it| !it.has_returned)?;
+        let is_on_former_host = has_token_of_other && self.has_files_of(broker.fingerprint);
+        if !other.follows_another && !is_on_former_host {
+            return None;
+        }
+        other.has_returned = true;
+        Some(next)
     }
 
     /// The clusters after an operator has given the store to the cluster for which `has_token`

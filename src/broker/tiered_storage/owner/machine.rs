@@ -3,7 +3,7 @@
 //! The *owner record* is the object in the store that names the cluster which owns it. Its *usage*
 //! says whether that cluster relies on the store, and if so holds a *fencing token*: the id of a
 //! recent record in the cluster's `__remote_log_metadata`. A *renewal* writes a new token, so an
-//! unchanged usage means that nobody has renewed it since. A cluster that lacks the token is
+//! unchanged usage means that no broker has renewed it since. A cluster that lacks the token is
 //! *fenced*, and only reads. If a cluster runs on copied disks, its *original* is the cluster from
 //! which they were copied.
 //!
@@ -11,10 +11,10 @@
 //! caller passes the response to the method that the step names, and gets the next step:
 //!
 //! ```text
-//!               ┌─> CompareSegments ─────────────┐
-//! ReadRecord ───┼─> FindToken ─┬─> FindOriginal ─┼─> Accepted ─> AppendToken ─> ReplaceRecord ─> Done
-//!               │              ├─> FindOwnToken ─┤
-//!               └──────────────┴─────────────────┴─> Fenced
+//!             ┌─> CompareSegments ─────────────────┐
+//! ReadRecord ─┼─> FindToken ─┬─> FindOriginal ─────┼─> Accepted ─> AppendToken ─> ReplaceRecord ─> Done
+//!             │              ├─> FindTokenOfOther ─┼─> MarkShared ─> Fenced
+//!             └──────────────┴─────────────────────┴─> Fenced
 //! ```
 //!
 //! A check can be abandoned at any step, because a request fails, its future is dropped or the
@@ -160,9 +160,12 @@ pub(super) enum Step {
     /// Ask the broker at this address whether it is in the original of this cluster, for
     /// [`Ownership::after_original_search`].
     FindOriginal(Check, String),
-    /// Look for the token that the record has for the other cluster, which this one seems to be,
-    /// for [`Accepted::after_own_token_search`].
-    FindOwnToken(Accepted, FencingToken),
+    /// Look for the last token of the other cluster in the record, for
+    /// [`Check::after_search_for_other`].
+    FindTokenOfOther(Check, FencingToken),
+    /// Write these clusters, with the same usage, unless the record has changed. Then go on with
+    /// [`ReadOnly::Behind`] in any case: a fenced broker checks in each round, and so tries again.
+    MarkShared(Owner, Clusters),
     /// Report the acceptance, and call [`Ownership::after_acceptance`].
     Accepted(Accepted),
     /// Append a new token to this topic, for [`Ownership::after_append`] or
@@ -240,7 +243,7 @@ impl Ownership {
         context: &Context<'_>,
     ) -> Step {
         let Some(writer) = writer else {
-            return check.without_token(context);
+            return check.without_token();
         };
         let is_by_operator = writer.is_empty();
         // A take-over from before the start does not count. The disks may have been copied after
@@ -474,36 +477,40 @@ pub(super) enum FormerUse {
 }
 
 impl Check {
-    /// A cluster that lacks the current token is behind, unless the record has it as the other
-    /// cluster. That takes both this broker's fingerprint and the other cluster's last token: a
-    /// copy has the token without the fingerprint, and a disk that was rolled back has the reverse.
-    fn without_token(self, context: &Context<'_>) -> Step {
+    /// A cluster that lacks the current token is behind, unless it is an original for which the
+    /// owner waits.
+    fn without_token(self) -> Step {
+        match &self.owner.clusters.other {
+            Some(other) => {
+                let token = other.token;
+                Step::FindTokenOfOther(self, token)
+            }
+            None => Step::Fenced(ReadOnly::Behind),
+        }
+    }
+
+    /// To return as the other cluster takes both its last token and its fingerprint: a copy has the
+    /// token without the fingerprint, and a disk that was rolled back has the reverse.
+    pub(super) fn after_search_for_other(self, is_found: bool, context: &Context<'_>) -> Step {
         let Self { goal, owner } = self;
-        if let Some(current) = owner.usage.token()
+        if is_found
+            && let Some(current) = owner.usage.token()
             && let Some(clusters) = owner.clusters.after_return(context.broker, current)
-            && let Some(other) = &owner.clusters.other
         {
-            let own_token = other.token;
-            let accepted = Accepted {
+            return Step::Accepted(Accepted {
                 goal,
                 owner,
                 clusters,
-            };
-            return Step::FindOwnToken(accepted, own_token);
+            });
         }
-        Step::Fenced(ReadOnly::Behind)
+        match owner.clusters.after_objection(context.broker, is_found) {
+            Some(clusters) => Step::MarkShared(owner, clusters),
+            None => Step::Fenced(ReadOnly::Behind),
+        }
     }
 }
 
 impl Accepted {
-    pub(super) fn after_own_token_search(self, is_found: bool) -> Step {
-        if is_found {
-            Step::Accepted(self)
-        } else {
-            Step::Fenced(ReadOnly::Behind)
-        }
-    }
-
     /// [`Fault::Obsolete`] means that the record has changed since it was read.
     pub(super) fn after_failed_renewal(self, fault: Fault, context: &Context<'_>) -> Step {
         if self.goal == Goal::Renewal {

@@ -254,3 +254,48 @@ fn only_a_writable_broker_claims_a_store_and_only_an_unused_one() {
     context.read_only = Some(ReadOnly::Configured);
     assert!(matches!(context.check_claim(None), Err(Fault::ReadOnly(_))));
 }
+
+/// Starts a copy of the stopped or unreachable cluster, which takes the token.
+fn moved_copy(world: &mut World, source: usize) -> At {
+    let copy = broker_of(world.copy(source));
+    world.start(copy);
+    assert_eq!(right_of(world, copy), waits_for_days(7));
+    copy
+}
+
+#[test]
+fn an_original_that_the_record_has_dropped_objects_until_its_write_succeeds() {
+    let mut world = running_owner(1);
+    let first_copy = moved_copy(&mut world, FIRST);
+    let second_copy = moved_copy(&mut world, first_copy.cluster);
+    let fenced = Right::OnlyReads(ReadOnly::Behind);
+
+    world.writes = Writes::Fail;
+    assert_eq!(right_of(&mut world, OWNER), fenced);
+    assert_eq!(right_of(&mut world, second_copy), waits_for_days(7));
+
+    world.writes = Writes::Succeed;
+    assert_eq!(right_of(&mut world, OWNER), fenced);
+    assert!(world.has_current_token(second_copy.cluster));
+    world.now_ms += MOVE_DELAY_MS;
+    let shared = Right::OnlyUploads(Sharing::Shared);
+    assert_eq!(right_of(&mut world, second_copy), shared);
+}
+
+#[test]
+fn an_old_snapshot_does_not_object_to_the_move_of_its_cluster() {
+    let mut world = running_owner(1);
+    let old = broker_of(world.snapshot(FIRST));
+    world.check(OWNER, Goal::Renewal).unwrap();
+    let moved = broker_of(world.snapshot(FIRST));
+    world.start(moved);
+    assert_eq!(right_of(&mut world, moved), waits_for_days(7));
+
+    world.start(old);
+    assert_eq!(
+        right_of(&mut world, old),
+        Right::OnlyReads(ReadOnly::Behind)
+    );
+    world.now_ms += MOVE_DELAY_MS;
+    assert_eq!(right_of(&mut world, moved), Right::Deletes);
+}

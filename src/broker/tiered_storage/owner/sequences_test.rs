@@ -18,7 +18,7 @@ const TIME_STEP_MS: i64 = 4 * DAY_MS;
 #[test]
 fn no_sequence_of_six_events_deletes_a_protected_object() {
     let seen = explore(Story::new(World::new(1)), 6);
-    assert!(seen.waits_ended > 0 && seen.shared_stores > 0);
+    assert!(seen.waits_ended > 0 && seen.shared_stores > 0 && seen.objections > 0);
 }
 
 #[test]
@@ -61,7 +61,8 @@ enum Event {
     Stop(usize),
     /// Its disks are copied, which makes a further cluster.
     Copy(usize),
-    /// It starts again on other hosts with the same disks. From then on it has a new index.
+    /// It stops, and its disks start on other hosts as a further cluster. If it starts again itself,
+    /// those were snapshots.
     Move(usize),
     /// Its first broker starts again on another host, with a copy of its disk.
     MoveOneBroker(usize),
@@ -79,8 +80,8 @@ enum Promise {
     /// It keeps its objects. Unless it shares the store, it uploads, and deletes after any wait.
     Owner { wait_ends_ms: Option<i64> },
     /// A copy has taken its place. It keeps its objects until the wait ends, and for good if it
-    /// runs before that and `may_return` is still set.
-    Original { wait_ends_ms: i64, may_return: bool },
+    /// runs before that.
+    Original { wait_ends_ms: i64 },
 }
 
 #[derive(Clone, Copy, Default, Hash)]
@@ -88,7 +89,6 @@ struct Expected {
     promise: Promise,
     /// The newest segment that it has uploaded, or inherited with its disks.
     needs: Option<Object>,
-    has_moved_away: bool,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
@@ -103,6 +103,10 @@ struct Story {
     /// One for each cluster of the world.
     clusters: Vec<Expected>,
     objects: Vec<Object>,
+    /// Whether the store is expected to need a take-over.
+    is_shared: bool,
+    /// Whether the latest wait began during an earlier one.
+    has_moved_twice: bool,
     /// Whether each start is preceded by one that dies between the two writes of its renewal.
     crashes_at_starts: bool,
 }
@@ -120,6 +124,7 @@ struct Seen {
     deleted_objects: usize,
     waits_ended: usize,
     shared_stores: usize,
+    objections: usize,
     originals_reached: usize,
 }
 
@@ -171,6 +176,8 @@ impl Story {
             world,
             clusters: vec![first],
             objects: Vec::new(),
+            is_shared: false,
+            has_moved_twice: false,
             crashes_at_starts: false,
         };
         run(
@@ -185,9 +192,6 @@ impl Story {
     fn possible_events(&self) -> Vec<Event> {
         let mut events = vec![Event::Wait];
         for (index, cluster) in self.world.clusters.iter().enumerate() {
-            if self.clusters[index].has_moved_away {
-                continue;
-            }
             events.push(Event::Copy(index));
             events.push(Event::Move(index));
             if !cluster.is_running() {
@@ -213,7 +217,6 @@ impl Story {
             Event::Copy(cluster) => drop(self.copy(cluster)),
             Event::Move(cluster) => {
                 self.world.stop(cluster);
-                self.clusters[cluster].has_moved_away = true;
                 let moved = self.world.snapshot(cluster);
                 self.inherit(cluster);
                 self.start(moved, seen)?;
@@ -221,10 +224,15 @@ impl Story {
             Event::MoveOneBroker(cluster) => self.move_one_broker(cluster, seen)?,
             Event::TakeOver(cluster) => {
                 self.world.take_over(cluster);
+                self.is_shared = false;
+                self.has_moved_twice = false;
                 for expected in &mut self.clusters {
                     expected.promise = Promise::Nothing;
                 }
                 self.clusters[cluster].promise = Promise::Owner { wait_ends_ms: None };
+                // A moved broker drops all former fingerprints, and the others restore theirs in
+                // their next check. The time in between is a known limit (store-ownership.md).
+                self.check(cluster, seen)?;
                 self.check_and_upload(cluster, seen)?;
             }
             Event::Wait => {
@@ -299,6 +307,9 @@ impl Story {
             let permit = self.world.check(At { cluster, node }, Goal::Permit);
             uploads |= permit.is_ok();
             self.verify_upload(cluster, permit.is_ok(), seen)?;
+            if permit.is_err() {
+                self.allow_objection(cluster, seen);
+            }
             if permit.is_ok_and(|it| it.for_deletion().is_ok()) {
                 self.delete(cluster, seen)?;
             } else if self.is_sole_owner(cluster) && !self.is_waiting(cluster) {
@@ -346,26 +357,22 @@ impl Story {
             return;
         }
         // The copy of a cluster that shares the store shares it too.
-        if self.clusters.iter().filter(|it| it.is_owner()).count() > 1 {
+        if self.is_shared {
             self.clusters[copy].promise = Promise::Owner { wait_ends_ms: None };
             return;
         }
-        let files_of = |it: usize| self.world.clusters[it].nodes[0].fingerprint.files;
-        let is_new_host_alone = files_of(copy) == files_of(original);
-        let (wait_ends_ms, may_return) = match self.clusters[original].promise {
+        let is_new_host_alone = self.world.have_same_files(copy, original);
+        let wait_ends_ms = match self.clusters[original].promise {
             // "A new host alone does not extend a wait."
             Promise::Owner {
                 wait_ends_ms: Some(running),
-            } if is_new_host_alone => (running, false),
+            } if is_new_host_alone => running,
             Promise::Owner { .. } | Promise::Original { .. } | Promise::Nothing => {
-                self.expect_earlier_originals_forgotten();
-                (self.world.now_ms + MOVE_DELAY_MS, true)
+                self.has_moved_twice = self.is_waiting(original);
+                self.world.now_ms + MOVE_DELAY_MS
             }
         };
-        self.clusters[original].promise = Promise::Original {
-            wait_ends_ms,
-            may_return,
-        };
+        self.clusters[original].promise = Promise::Original { wait_ends_ms };
         self.clusters[copy].promise = Promise::Owner {
             wait_ends_ms: Some(wait_ends_ms),
         };
@@ -374,28 +381,17 @@ impl Story {
     /// "A move of only some brokers causes no lasting wait", but during a wait it begins a new one.
     fn expect_move_of_one_broker(&mut self, cluster: usize) {
         if self.is_waiting(cluster) {
-            self.expect_earlier_originals_forgotten();
+            self.has_moved_twice = true;
             let wait_ends_ms = Some(self.world.now_ms + MOVE_DELAY_MS);
             self.clusters[cluster].promise = Promise::Owner { wait_ends_ms };
-        }
-    }
-
-    /// "The store remembers one original."
-    fn expect_earlier_originals_forgotten(&mut self) {
-        for expected in &mut self.clusters {
-            if let Promise::Original { may_return, .. } = &mut expected.promise {
-                *may_return = false;
-            }
         }
     }
 
     /// "If the original runs on its own disks and hosts during the wait, [...] the two share the
     /// store."
     fn expect_check(&mut self, cluster: usize, seen: &mut Seen) {
-        if let Promise::Original { may_return, .. } = self.clusters[cluster].promise
-            && may_return
-            && self.is_protected(cluster)
-        {
+        let is_original = matches!(self.clusters[cluster].promise, Promise::Original { .. });
+        if is_original && self.is_protected(cluster) {
             self.expect_sharing(cluster, seen);
         }
     }
@@ -406,7 +402,27 @@ impl Story {
                 expected.promise = Promise::Owner { wait_ends_ms: None };
             }
         }
+        self.is_shared = true;
         seen.shared_stores += 1;
+    }
+
+    /// A fenced cluster that the owner record may have dropped makes the store shared. If any other
+    /// does, the owner is later found unable to delete.
+    fn allow_objection(&mut self, cluster: usize, seen: &mut Seen) {
+        let Some(other) = &self.world.record.clusters.other else {
+            return;
+        };
+        let is_recent_snapshot =
+            self.world.has_token(cluster, other.token) && self.has_files_of_owner(cluster);
+        if other.has_returned && !self.is_shared && (self.has_moved_twice || is_recent_snapshot) {
+            self.is_shared = true;
+            seen.objections += 1;
+        }
+    }
+
+    fn has_files_of_owner(&self, cluster: usize) -> bool {
+        let mut owners = (0..self.clusters.len()).filter(|it| self.clusters[*it].is_owner());
+        owners.any(|owner| self.world.have_same_files(owner, cluster))
     }
 
     fn verify_upload(
@@ -436,13 +452,12 @@ impl Story {
         match self.clusters[cluster].promise {
             Promise::Nothing => false,
             Promise::Owner { .. } => true,
-            Promise::Original { wait_ends_ms, .. } => self.world.now_ms < wait_ends_ms,
+            Promise::Original { wait_ends_ms } => self.world.now_ms < wait_ends_ms,
         }
     }
 
     fn is_sole_owner(&self, cluster: usize) -> bool {
-        self.clusters[cluster].is_owner()
-            && self.clusters.iter().filter(|it| it.is_owner()).count() == 1
+        self.clusters[cluster].is_owner() && !self.is_shared
     }
 
     fn is_waiting(&self, cluster: usize) -> bool {

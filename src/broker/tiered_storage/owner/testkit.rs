@@ -162,7 +162,7 @@ impl World {
     /// What `barnabas tiered take-over` writes.
     pub(super) fn take_over(&mut self, cluster: usize) {
         let token = self.append_token(cluster, None);
-        let has_token = |it| self.clusters[cluster].find(it).is_some();
+        let has_token = |it| self.has_token(cluster, it);
         let current = self.record.usage.token();
         self.record.clusters = self.record.clusters.after_take_over(current, &has_token);
         self.record.usage = Usage::InUse(token);
@@ -217,8 +217,13 @@ impl World {
                 self.machine(at)
                     .after_original_search(check, address, is_found, context)
             }
-            Step::FindOwnToken(accepted, token) => {
-                accepted.after_own_token_search(self.clusters[at.cluster].find(token).is_some())
+            Step::FindTokenOfOther(check, token) => {
+                let is_found = self.has_token(at.cluster, token);
+                check.after_search_for_other(is_found, context)
+            }
+            Step::MarkShared(owner, clusters) => {
+                drop(self.replace(&owner, owner.usage, &clusters));
+                Step::Fenced(ReadOnly::Behind)
             }
             Step::Accepted(accepted) => self.machine(at).after_acceptance(accepted, context),
             Step::AppendToken(accepted, _) => {
@@ -288,6 +293,16 @@ impl World {
             id,
             written_ms: 0,
         }
+    }
+
+    pub(super) fn has_token(&self, cluster: usize, token: FencingToken) -> bool {
+        self.clusters[cluster].find(token).is_some()
+    }
+
+    /// Whether the first brokers of two clusters run on the same disk, or on snapshots of it.
+    pub(super) fn have_same_files(&self, one: usize, other: usize) -> bool {
+        let files_of = |cluster: usize| self.clusters[cluster].nodes[0].fingerprint.files;
+        files_of(one) == files_of(other)
     }
 
     /// Whether a cluster has the token that the record names.
