@@ -179,7 +179,7 @@ impl Log {
 
             // In two cases the old segment is synced before the new one exists. A log that syncs
             // every record must never have durable records behind lost ones. And if the new segment
-            // follows a gap, a recovery could not tell whether a power loss has made that gap
+            // follows a gap, a recovery could not detect whether a power loss has made that gap
             // wider.
             if (config.syncs_every_record() || leaves_gap) && self.has_unsynced_records() {
                 self.sync_before_roll()?;

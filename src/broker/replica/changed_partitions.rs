@@ -37,8 +37,8 @@ impl ChangedPartitions {
     pub(super) fn extend(&self, changed: impl IntoIterator<Item = PartitionKey>) {
         let mut keys = self.keys.lock();
 
-        // `notify_one` stores a permit if nobody waits yet, so a waiter that has just found the set
-        // empty cannot miss this. It needs the lock to look again, and so sees the new keys.
+        // `notify_one` stores a permit if no task waits yet, so a waiter that has just found the
+        // set empty cannot miss this. It needs the lock to look again, and so sees the new keys.
         if keys.is_empty() {
             self.not_empty.notify_one();
         }

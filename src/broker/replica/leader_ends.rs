@@ -124,7 +124,7 @@ impl ReplicaManager {
 
             // The old memory has been replaced. This process may be killed before it leads, so what
             // it has found is stored again for the next one. An only replica will be elected in the
-            // next epoch, and nobody else can append to the partition in between.
+            // next epoch, and no other broker can append to the partition in between.
             if is_only_replica {
                 partition.store_leader_end(LeaderEnd {
                     expected_epoch: LeaderEpoch(role.leader_epoch.0.saturating_add(1)),

@@ -3,7 +3,7 @@
 //!
 //! Its clients notice that at the same time and ask for metadata, some milliseconds before the
 //! controller has elected new leaders. librdkafka would ask again only a second later, so Metadata
-//! waits for the election. This is a hint and no proof: it fences nobody.
+//! waits for the election. This is a hint and no proof: it fences no broker.
 
 use std::time::{Duration, Instant};
 

@@ -266,7 +266,7 @@ impl ReplicaManager {
                 self.partitions.write().insert(key, partition.clone());
 
                 // The creation may have hung on its disk until another replica took over. The
-                // partition did not exist then, so nobody has announced the newer epoch to it, and
+                // partition did not exist then, so it has never been given the newer epoch, and
                 // it would start to act in the outdated role of `registration`.
                 let newest = self.pending_updates.lock().image.clone();
                 if let Some(newer) = newest.partition_by_id(topic.id, index)

@@ -1,8 +1,8 @@
 //! The leader copies closed segments to the store, oldest first.
 //!
 //! A copy is announced in `__remote_log_metadata` before its first object is written, so that no
-//! crash leaves objects that nobody would delete. It counts only after a further record declares it
-//! finished.
+//! crash leaves objects that would never be deleted. It counts only after a further record declares
+//! it finished.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -230,7 +230,7 @@ impl TieredStorage {
             .and_then(|it| it.with_partition(key, |it| it.finished.contains_key(&segment.id)));
         if written.is_err() || matches!(is_finished, Ok(false)) {
             // Another broker may have given this copy up, deleted its first objects and forgotten
-            // it. Nobody else would then delete those that were written later. This needs no permit
+            // it. Those that were written later would then stay for ever. This needs no permit
             // to delete: the keys have this upload's random id, and the copy does not count as
             // finished.
             let _ = self

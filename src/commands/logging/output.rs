@@ -117,8 +117,8 @@ impl NodeOutput {
         }
     }
 
-    /// Writes a line to standard error, or drops it if nobody reads. Only the first line waits for
-    /// a reader; the following ones are dropped at once.
+    /// Writes a line to standard error, or drops it if it is not read. Only the first line waits
+    /// for a reader; the following ones are dropped at once.
     fn write_or_drop(&self, line: &Line) {
         let mut dropped = self.0.dropped.lock();
         let write = |line: &Line, limit_ms| {

@@ -155,7 +155,7 @@ impl MemoryAccount {
         })
     }
 
-    /// Returns the counter for the user of a session. Anonymous users are told apart by their IP
+    /// Returns the counter for the user of a session. Anonymous users are distinguished by their IP
     /// addresses. Index 0 is left out, because it is `Holder::NODES`.
     pub fn holder_of(&self, session: &Session) -> Holder {
         let address = (session.principal == Principal::ANONYMOUS).then(|| session.peer.ip());

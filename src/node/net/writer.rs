@@ -52,7 +52,8 @@ pub(super) enum Progress {
     ReadEnds,
 }
 
-/// Called at each step of a write, so that the caller can tell a slow client from a slow disk.
+/// Called at each step of a write, so that the caller can distinguish a slow client from a slow
+/// disk.
 pub(super) type OnProgress<'a> = &'a (dyn Fn(Progress) + Sync);
 
 /// Sends all chunks in order and leaves `chunks` empty.

@@ -55,7 +55,7 @@ impl LogDirs {
         let partition = partition_dir.partition.clone();
 
         // The checkpoints keep the offsets of the log although it is not open. It needs them after
-        // a repair, and without them a later start could not tell that it once had records.
+        // a repair, and without them a later start would treat it as a log that never had records.
         dir.set_unused_log_offsets(&partition, Some(kept));
         let dir = Arc::clone(dir);
         self.damaged

@@ -469,7 +469,7 @@ impl Producers {
 
         // Batches that are verified at the same time share one guard. A marker removes the entry,
         // and the next verification gets a new guard. So a batch whose transaction has ended while
-        // it was being verified is refused, and cannot open a transaction that nobody would end.
+        // it was being verified is refused, and cannot open a transaction that would never end.
         let guard = VerificationGuard(self.next_guard);
         let entry = self.verifications.entry(id).or_insert(Verification {
             guard,

@@ -277,7 +277,7 @@ fn new_segment(options: &LogOpenOptions) -> Result<Arc<Segment>, Fault> {
     segment.create_files()?;
     segment.preallocate(&options.config)?;
 
-    // A new topic can have thousands of partitions that nobody writes to yet. Their files are
+    // A new topic can have thousands of partitions that get no records yet. Their files are
     // opened again at the first append.
     for file in segment.all_files() {
         file.close();

@@ -265,7 +265,7 @@ impl Partition {
                     if self.visible_end_offset() == self.reader().log_end_offset() {
                         // No records wait for this flush to become visible. On a full disk,
                         // `write_failed` would take the replica out of the ISR at each retry,
-                        // although it delays nobody.
+                        // although it delays no producer.
                         self.report_fault(&fault);
                         return Err(PartitionFault::write(fault));
                     }

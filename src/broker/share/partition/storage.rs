@@ -118,7 +118,7 @@ impl SharePartition {
     /// changes wait for the next write. The write may have been stored nevertheless.
     pub(crate) fn roll_back_write(&mut self) {
         // An entry that still has its lock was changed by an acknowledgement. One without a lock
-        // was changed by the broker, for example at the end of a lock, and nobody else would repeat
+        // was changed by the broker, for example at the end of a lock, and no client would repeat
         // that.
         self.window
             .change_all(|entry| match (entry.storage, &entry.lock) {

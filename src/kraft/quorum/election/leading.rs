@@ -1,8 +1,8 @@
 //! The heartbeats of a leader, and when it resigns.
 //!
-//! Appends and votes travel on connections that the leader opens, so it can lead even if nobody can
-//! connect to it. Brokers must connect to it, however. So it also resigns if a majority of the
-//! voters cannot reach it, as Kafka's leader does when nobody fetches.
+//! Appends and votes travel on connections that the leader opens, so it can lead even if no node
+//! can connect to it. Brokers must connect to it, however. So it also resigns if a majority of the
+//! voters cannot reach it, as Kafka's leader does when no voter fetches.
 
 use std::time::{Duration, Instant};
 

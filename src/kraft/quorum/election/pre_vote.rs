@@ -67,7 +67,7 @@ impl PreVoteTally {
         // Each vote or commit that this voter has forgotten involved a majority. The responses are
         // sufficient in three cases:
         //
-        // 1. All other voters have responded, so there is nobody else to ask.
+        // 1. All other voters have responded, so none is left to ask.
         // 2. So many intact voters have responded that every majority includes one of them, and no
         //    vote of the earlier process can still be on its way to a candidate.
         // 3. The cluster is new, so there is nothing to forget.

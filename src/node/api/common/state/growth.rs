@@ -3,8 +3,8 @@
 //!
 //! Kafka's records do not say who created a group or a producer. So this ledger counts what each
 //! user and each client has asked to store since memory became scarce. A user may store as much as
-//! is still free, and one of its clients half of that. Nobody is charged more than the memory has
-//! really grown, so a client that only replaces its own state is not refused.
+//! is still free, and one of its clients half of that. No user or client is charged more than the
+//! memory has really grown, so a client that only replaces its own state is not refused.
 //!
 //! The state that the node had before the counting began, such as that loaded at its start, has no
 //! known owner. It is charged to every user or client that goes on to store more than a little.
