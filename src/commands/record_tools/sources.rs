@@ -120,7 +120,7 @@ impl RecordSource for Stream {
     }
 
     async fn close(&mut self) {
-        for (topic, index) in self.subscriber.consumer.overtaken() {
+        for (topic, index) in self.subscriber.consumer.partitions_with_lost_records() {
             outcome::report_if_plain(format_args!(
                 "records of {topic}-{index} were deleted before they were read"
             ));

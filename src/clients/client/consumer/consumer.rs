@@ -102,10 +102,11 @@ pub struct Consumer {
     /// The number of fetches so far. It rotates the partitions of a fetch, since the size limit of
     /// a response can leave out the last ones.
     fetch_count: usize,
-    /// Whether a broker lacked a topic, so that the subscription may have changed.
-    pub(crate) has_missed_topic: bool,
+    /// Whether a topic was missing or created again, so that the subscriber must refresh its
+    /// metadata.
+    pub(crate) have_topics_changed: bool,
     /// The partitions that lost records to a deletion before these were fetched.
-    overtaken: BTreeSet<PartitionKey>,
+    with_lost_records: BTreeSet<PartitionKey>,
 }
 
 /// The result of one fetch from one broker. On success, it hands the connection back.
@@ -180,8 +181,8 @@ impl Consumer {
             next_lookup: clock::now(),
             backoff: BACKOFF,
             fetch_count: 0,
-            has_missed_topic: false,
-            overtaken: BTreeSet::new(),
+            have_topics_changed: false,
+            with_lost_records: BTreeSet::new(),
         }
     }
 
@@ -285,8 +286,8 @@ impl Consumer {
 
     /// The partitions in which a deletion has removed records that a consumer with `stops_at_end`
     /// had yet to read.
-    pub fn overtaken(&self) -> &BTreeSet<PartitionKey> {
-        &self.overtaken
+    pub fn partitions_with_lost_records(&self) -> &BTreeSet<PartitionKey> {
+        &self.with_lost_records
     }
 
     /// Whether a consumer with `stops_at_end` has consumed all records of its partitions.
@@ -351,6 +352,8 @@ impl Consumer {
         self.find_offsets(cluster).await
     }
 
+    /// Updates the leaders from the cluster's metadata. A topic that was deleted and created again
+    /// has a new id, and its partitions lose their positions.
     async fn find_leaders(&mut self, cluster: &mut Cluster) -> Result<(), ConsumerError> {
         let mut topics: Vec<&str> = self.partitions.keys().map(|it| &*it.0).collect();
         topics.dedup();
@@ -360,7 +363,7 @@ impl Consumer {
             if topic.error_code == ErrorCode::TopicAuthorizationFailed.code() {
                 return Err(ConsumerError::Unauthorized(name));
             }
-            self.has_missed_topic |= topic.partitions.is_empty();
+            self.have_topics_changed |= topic.partitions.is_empty();
             for partition in &topic.partitions {
                 let key = (name.clone(), partition.partition_index);
                 let Some(position) = self.partitions.get_mut(&key) else {
@@ -371,12 +374,13 @@ impl Consumer {
                         "The topic {name} was created anew, resetting offset of partition {}",
                         key.1
                     );
+                    // With `stops_at_end`, the rest of the old topic can no longer be read.
                     if position.has_unfetched_records() {
-                        self.overtaken.insert(key);
+                        self.with_lost_records.insert(key);
                     }
                     position.seek(None);
                     position.end_offset = None;
-                    self.has_missed_topic = true;
+                    self.have_topics_changed = true;
                 }
                 position.leader = partition.leader_id.0;
                 position.leader_epoch = partition.leader_epoch;
@@ -656,7 +660,7 @@ impl Consumer {
                         "Fetch position of {topic}-{partition} is out of range, resetting offset"
                     );
                     if position.has_unfetched_records() {
-                        self.overtaken.insert(key);
+                        self.with_lost_records.insert(key);
                     }
                     position.seek(None);
                 }

@@ -177,7 +177,7 @@ impl Group {
         if let Some(error) = self.failure.take() {
             return Err(error);
         }
-        if std::mem::take(&mut consumer.has_missed_topic) {
+        if std::mem::take(&mut consumer.have_topics_changed) {
             self.member.expire_metadata();
         }
         if self

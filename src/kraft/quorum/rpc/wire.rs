@@ -105,13 +105,18 @@ message! {
         granted: bool,
         leader: i32 = -1,
         end_offset: i64,
+        // The voter may have lost votes or records, as with its disk, and has not caught up since.
         is_catching_up: bool,
     } tagged {
         0 directory: Uuid,
         1 epoch: i32 = -1,
         2 last_epoch: i32,
+        // It has learned from the others which votes and records it may have lost, so its response
+        // counts although it is catching up.
         3 knows_lost_promises: bool,
+        // An operator has formatted its directory, and not the node itself at a start.
         4 was_formatted: bool,
+        // Always true. A release that cannot follow changes of the voters does not send the field.
         5 follows_voter_changes: bool,
     }
 
