@@ -143,7 +143,9 @@ impl WholeList {
     ) -> bool {
         let other = owner.clusters.other.as_ref();
         match owner.usage {
-            _ if other.is_some_and(|it| it.has_returned && self.has_token(it.token)) => false,
+            _ if other.is_some_and(|it| it.has_itself_returned() && self.has_token(it.token)) => {
+                false
+            }
             Usage::Unused => false,
             Usage::InUse(token) => !self.has_token(token),
             Usage::Unknown => {

@@ -134,18 +134,20 @@ fn an_original_keeps_its_records_although_its_copy_has_been_copied() {
     second_copy.stop();
 
     original.restart();
-    original.wait_for_log("has moved twice");
+    original.wait_for_log("That cluster now keeps all objects");
     second_copy.set_option("remote.log.storage.move.delay.ms", "0");
     second_copy.restart();
     assert_deletion_waits(&second_copy, &store, 4, SHARED);
     second_copy.stop();
-    assert_log(&mut Connection::open(&original), 0..10);
+    let mut client = Connection::open(&original);
+    assert_log(&mut client, 0..10);
 
-    let plan = "t-0: delete 2 segments that the other cluster has uploaded";
-    expect_of(&original, TAKE_OVER, 1, &[plan, "--give-up-newer-records"]);
+    // It is behind, so it would continue after the records of its copy unless it has its own.
+    expect_of(&original, "tiered take-over", 1, &["t-0: adopt 2 segments"]);
+    write(&mut client, 10..14);
     let forced = format!("{TAKE_OVER} --give-up-newer-records");
     expect_of(&original, &forced, 0, &["This cluster owns"]);
-    assert_owns(&original, 10);
+    assert_owns(&original, 14);
 }
 
 #[test]

@@ -343,9 +343,9 @@ impl TieredStorage {
         match owner.replace(&self.objects, owner.usage, clusters).await {
             Ok(true) => warn!(
                 store = %self.location,
-                "a cluster that has moved twice has taken the store, and may be a copy of this one. \
-                 It now keeps all objects. Stop one of the two for good, and run `barnabas tiered \
-                 take-over` for the other"
+                "the store was last written by a cluster that has moved, and may be a copy of this \
+                 one. That cluster now keeps all objects and stops its backup. Stop all but one \
+                 cluster for good, and run `barnabas tiered take-over` for that one"
             ),
             Ok(false) => debug!("the owner record has changed, so it is marked in the next round"),
             Err(fault) => self.report("the store is not marked as shared", OWNER_KEY, &fault),

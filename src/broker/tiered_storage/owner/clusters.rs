@@ -57,10 +57,10 @@ pub struct OtherCluster {
     /// Whether it has run since then, or a third cluster has. That proves that the owner is not the
     /// only cluster.
     pub has_returned: bool,
-    /// Whether it has displaced an earlier other cluster whose wait was not over. The wait then
-    /// protects that one too, so it goes on even if this one proves to be no separate cluster. See
-    /// also [`Clusters::after_objection`].
-    pub follows_another: bool,
+    /// Whether a third cluster may need the store: this one has displaced an earlier other cluster
+    /// whose wait was not over, or a third one has [objected](Clusters::after_objection). A wait
+    /// then goes on even if this one proves to be no separate cluster.
+    follows_another: bool,
 }
 
 /// Why no object may be deleted.
@@ -74,8 +74,8 @@ pub enum Sharing {
     )]
     Moved { left: Duration },
     #[error(
-        "this cluster and a copy of it have both used the store, so it keeps all objects. Stop one of \
-         them for good, and run `barnabas tiered take-over` for the other"
+        "this cluster and a copy of it have both used the store, so it keeps all objects and saves \
+         no backup. Stop one of them for good, and run `barnabas tiered take-over` for the other"
     )]
     Shared,
 }
@@ -102,6 +102,10 @@ impl Fingerprint {
     /// not moved: it got all its data from the cluster that it is in.
     fn has_moved_from(self, recorded: Self) -> bool {
         self.directory == recorded.directory && self != recorded
+    }
+
+    fn differs_only_by_host(self, other: Self) -> bool {
+        self.has_moved_from(other) && self.files == other.files
     }
 }
 
@@ -132,7 +136,10 @@ impl Clusters {
         }
         let recorded = self.brokers.get(&broker.node).copied();
         let moved_from = recorded.filter(|it| broker.fingerprint.has_moved_from(*it));
-        if let Some(mut same) = next.other.take_if(|it| it.is_disproved_by(broker)) {
+        // A broker that is back in the original's place may run on a snapshot of the waiting
+        // cluster, so only one that has stayed all along disproves anything.
+        let has_stayed = |it: &mut OtherCluster| moved_from.is_none() && it.is_disproved_by(broker);
+        if let Some(mut same) = next.other.take_if(has_stayed) {
             // Where both have an entry for a node, that of the moved broker is the newer one.
             same.brokers.append(&mut next.brokers);
             next.brokers = same.brokers;
@@ -203,17 +210,20 @@ impl Clusters {
     ///
     /// - After a second copy of the disks, it is the first original. The record keeps nothing by
     ///   which to recognize it, so every fenced broker objects.
-    /// - After a change of hosts alone, it is the waiting cluster on its former hosts. It has the
-    ///   same files as the brokers in the record. An old snapshot has those too, but lacks the
-    ///   token of the original, and must not stop the deletions after an ordinary move.
+    /// - After a change of hosts alone, it is the waiting cluster on its former hosts. The record
+    ///   has its files with other hosts. That is also true of an old snapshot, which must not stop
+    ///   the deletions after an ordinary move, but such a snapshot lacks the token of the original.
     pub(super) fn after_objection(&self, broker: Broker, has_token_of_other: bool) -> Option<Self> {
         let mut next = self.clone();
         let other = next.other.as_mut().filter(|it| !it.has_returned)?;
-        let is_on_former_host = has_token_of_other && self.has_files_of(broker.fingerprint);
+        let recorded = self.brokers.get(&broker.node);
+        let is_on_former_host = has_token_of_other
+            && recorded.is_some_and(|it| it.differs_only_by_host(broker.fingerprint));
         if !other.follows_another && !is_on_former_host {
             return None;
         }
         other.has_returned = true;
+        other.follows_another = true;
         Some(next)
     }
 
@@ -227,7 +237,9 @@ impl Clusters {
     ) -> Self {
         let brokers = match &self.other {
             _ if current.is_some_and(has_token) => self.brokers.clone(),
-            Some(other) if other.has_returned && has_token(other.token) => other.brokers.clone(),
+            Some(other) if other.has_itself_returned() && has_token(other.token) => {
+                other.brokers.clone()
+            }
             Some(_) | None => Brokers::new(),
         };
         Self {
@@ -275,6 +287,12 @@ impl Clusters {
 }
 
 impl OtherCluster {
+    /// Whether it is known to have run since the wait began. An objection does not show that, since
+    /// it comes from a third cluster.
+    pub fn has_itself_returned(&self) -> bool {
+        self.has_returned && !self.follows_another
+    }
+
     fn has_broker(&self, broker: Broker) -> bool {
         self.brokers.get(&broker.node) == Some(&broker.fingerprint)
     }

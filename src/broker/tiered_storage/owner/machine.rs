@@ -32,7 +32,8 @@ use barnabas_base::{NodeId, TopicId, Uuid};
 /// Why a cluster only reads from a store that names it, and the way out.
 pub const BEHIND: &str = "it was last written by another cluster with the same id, or by this one after \
     the backup from which it was restored. If that cluster is gone for good, run `barnabas tiered \
-    take-over`. Otherwise give this one a prefix or a directory of its own";
+    take-over`. Otherwise give this one a prefix or a directory of its own, with a copy of the \
+    store if it has remote records";
 
 /// What a broker has found out about its store since its process started. None of it is stored.
 #[derive(Clone, Debug, Default, Hash)]

@@ -299,3 +299,42 @@ fn an_old_snapshot_does_not_object_to_the_move_of_its_cluster() {
     world.now_ms += MOVE_DELAY_MS;
     assert_eq!(right_of(&mut world, moved), Right::Deletes);
 }
+
+#[test]
+fn a_waiting_cluster_that_was_rolled_back_in_place_does_not_object() {
+    let mut world = running_owner(1);
+    let moved = moved_copy(&mut world, FIRST);
+    let earlier = world.clusters[moved.cluster].clone();
+    world.check(moved, Goal::Renewal).unwrap();
+    world.clusters[moved.cluster] = earlier;
+    world.start(moved);
+    let record = world.record.clone();
+    assert_eq!(
+        right_of(&mut world, moved),
+        Right::OnlyReads(ReadOnly::Behind)
+    );
+    assert_eq!(world.record, record);
+}
+
+#[test]
+fn a_snapshot_of_a_waiting_cluster_on_the_first_host_goes_on_waiting() {
+    let mut world = running_owner(1);
+    let moved = broker_of(world.snapshot(FIRST));
+    world.start(moved);
+    assert_eq!(right_of(&mut world, moved), waits_for_days(7));
+
+    let back = broker_of(world.snapshot(moved.cluster));
+    let first_place = world.clusters[FIRST].nodes[0].fingerprint;
+    world.cluster_mut(back.cluster).nodes[0].fingerprint = first_place;
+    world.start(back);
+    assert_eq!(right_of(&mut world, back), waits_for_days(7));
+
+    assert_eq!(
+        right_of(&mut world, moved),
+        Right::OnlyReads(ReadOnly::Behind)
+    );
+    assert_eq!(
+        right_of(&mut world, back),
+        Right::OnlyUploads(Sharing::Shared)
+    );
+}

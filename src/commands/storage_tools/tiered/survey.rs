@@ -118,18 +118,12 @@ impl Survey {
 
     /// Whether an unlisted segment was uploaded by a cluster that shares the store with this one.
     pub(super) fn is_of_other_cluster(&self, segment: &RemoteSegment) -> bool {
-        let owner = self.owner.as_ref();
-        let other = owner.and_then(|it| it.clusters.other.as_ref());
-        let Some(other) = other.filter(|it| it.has_returned) else {
-            return false;
-        };
-        if self.is_behind {
-            // An original that the record has dropped is behind, and the time of its copy is not
-            // recorded. The operator must still be able to refuse the records of that copy.
-            other.follows_another
-        } else {
-            segment.started_ms >= other.since_ms
-        }
+        let other = self
+            .owner
+            .as_ref()
+            .and_then(|it| it.clusters.other.as_ref());
+        self.sharing() == Some(Sharing::Shared)
+            && other.is_some_and(|it| segment.started_ms >= it.since_ms)
     }
 
     /// Reads the store and the cluster, and compares them.
