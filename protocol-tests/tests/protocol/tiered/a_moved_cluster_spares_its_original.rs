@@ -2,6 +2,7 @@
 //! looks exactly like a move.
 
 use std::fs;
+use std::ops::Range;
 use std::time::Duration;
 
 use nix::sys::signal::Signal;
@@ -15,7 +16,7 @@ use protocol_tests::{Broker, skip_unless_barnabas};
 use super::a_copy_of_a_cluster_only_reads::{
     NO_DELETION, assert_harmless, assert_owns, copy_of, owner_of, start_original,
 };
-use super::numbered::{LITTLE_LOCAL, SMALL_SEGMENTS, TIERED, assert_log, write};
+use super::numbered::{LITTLE_LOCAL, SMALL_SEGMENTS, TIERED, assert_log, assert_readable, write};
 use super::reads::{EARLIEST_LOCAL, wait_for_offset};
 use super::store::{Store, expect_of, settle_mark};
 
@@ -33,6 +34,13 @@ fn assert_deletion_waits(node: &Broker, store: &Store, offset: i64, reason: &str
     });
     assert_eq!(store.objects(), objects);
     assert!(node.wait_for_log(NO_DELETION).contains(reason));
+}
+
+/// The names of the directories of `__remote_log_metadata`.
+fn list_directories(node: &Broker) -> Vec<String> {
+    let entries = fs::read_dir(node.log_dir()).unwrap();
+    let names = entries.map(|it| it.unwrap().file_name().into_string().unwrap());
+    Vec::from_iter(names.filter(|it| it.starts_with("__remote_log_metadata-")))
 }
 
 /// A node with the offsets 0 to 11 that has moved after a crash, and its stopped original.
@@ -148,6 +156,120 @@ fn an_original_keeps_its_records_although_its_copy_has_been_copied() {
     let forced = format!("{TAKE_OVER} --give-up-newer-records");
     expect_of(&original, &forced, 0, &["This cluster owns"]);
     assert_owns(&original, 14);
+}
+
+#[test]
+fn a_cluster_that_shares_its_store_does_not_give_up_segments_that_its_list_has_lost() {
+    skip_unless_barnabas!();
+    let store = Store::new();
+    let (mut copy, mut original) = moved_node(&store);
+    copy.stop();
+    original.restart();
+    original.wait_for_log(SHARED);
+    original.stop();
+    let earlier = copy_of(&original, &store);
+    let earlier_owner = owner_of(&store);
+
+    original.restart();
+    let mut client = Connection::open(&original);
+    write(&mut client, 10..20);
+    wait_for_offset(&mut client, EARLIEST_LOCAL, 19);
+    delete_records(&mut client, "t", 14);
+    original.stop();
+    // The list loses these uploads but keeps its token, as if only its second partition were lost.
+    for name in list_directories(&earlier) {
+        let list = original.log_dir().join(&name);
+        fs::remove_dir_all(&list).unwrap();
+        copy_dir(&earlier.log_dir().join(&name), &list);
+    }
+    let owner_path = store.path().join("barnabas/owner");
+    fs::write(owner_path, earlier_owner.to_string()).unwrap();
+
+    original.restart();
+    let forced = format!("{TAKE_OVER} --give-up-newer-records");
+    expect_of(&original, &forced, 0, &["This cluster owns"]);
+    expect_of(
+        &original,
+        "tiered adopt --execute",
+        0,
+        &["Adopted 5 segments"],
+    );
+    assert_log(&mut Connection::open(&original), 14..20);
+}
+
+/// Starts a node, and lets it upload these offsets, except the last one. Then stops it.
+fn upload_and_stop(node: &mut Broker, offsets: Range<i64>) {
+    node.restart();
+    let mut client = Connection::open(node);
+    write(&mut client, offsets.clone());
+    wait_for_offset(&mut client, EARLIEST_LOCAL, offsets.end - 1);
+    node.stop();
+}
+
+#[test]
+fn an_original_adopts_no_mixture_of_the_records_of_two_copies() {
+    skip_unless_barnabas!();
+    let store = Store::new();
+    let (mut first_copy, mut original) = moved_node(&store);
+    first_copy.stop();
+    let mut second_copy = copy_of(&first_copy, &store);
+    upload_and_stop(&mut second_copy, 12..18);
+    upload_and_stop(&mut first_copy, 12..15);
+
+    expect_of(&original, "quorum rebuild --execute", 0, &[]);
+    original.restart();
+    let plan = "t-0: leave 7 segments from the offset 12 on out";
+    expect_of(
+        &original,
+        TAKE_OVER,
+        1,
+        &[plan, "two clusters have uploaded"],
+    );
+    let forced = format!("{TAKE_OVER} --give-up-newer-records");
+    expect_of(&original, &forced, 0, &["end of the log from 10 to 12"]);
+    assert_log(&mut Connection::open(&original), 0..12);
+}
+
+#[test]
+fn a_lost_list_gets_all_segments_back_that_no_copy_contradicts() {
+    skip_unless_barnabas!();
+    let store = Store::new();
+    let mut original = start_original(&store);
+    original.stop();
+    let mut copy = copy_of(&original, &store);
+    upload_and_stop(&mut copy, 10..12);
+    upload_and_stop(&mut original, 10..16);
+    for list in list_directories(&original) {
+        fs::remove_dir_all(original.log_dir().join(list)).unwrap();
+    }
+
+    original.restart();
+    let plan = "t-0: leave 2 segments from the offset 10 on out";
+    expect_of(&original, "tiered adopt --execute", 1, &[plan]);
+    let forced = "tiered adopt --execute --give-up-newer-records";
+    expect_of(&original, forced, 0, &[plan]);
+    let mut client = Connection::open(&original);
+    assert_readable(&mut client, 0..10);
+    assert_readable(&mut client, 11..16);
+}
+
+#[test]
+fn records_that_were_given_up_are_not_replaced_by_those_of_the_other_cluster() {
+    skip_unless_barnabas!();
+    let store = Store::new();
+    let (mut copy, mut original) = moved_node(&store);
+    copy.stop();
+    original.restart();
+    original.wait_for_log(SHARED);
+    let forced = format!("{TAKE_OVER} --give-up-newer-records");
+    expect_of(&original, &forced, 0, &["delete 2 segments"]);
+    let mut client = Connection::open(&original);
+    write(&mut client, 10..12);
+    wait_for_offset(&mut client, EARLIEST_LOCAL, 11);
+    original.stop();
+
+    copy.restart();
+    expect_of(&copy, TAKE_OVER, 1, &["t-0: leave 1 segment out"]);
 }
 
 #[test]

@@ -16,6 +16,7 @@ use futures_util::{StreamExt, stream};
 
 use super::AdoptArgs;
 use super::cluster::Key;
+use super::histories::{self, overlap};
 use super::report::Presence;
 use super::survey::Survey;
 use barnabas_base::LeaderEpoch;
@@ -45,6 +46,9 @@ pub(super) struct Adoption {
     /// The unlisted segments that a copy of this cluster has uploaded to the same store. With
     /// `--keep-newer-records` this is empty, since they are candidates for adoption then.
     pub(super) of_other_cluster: Vec<RemoteSegment>,
+    /// The unlisted segments that hold the records of more than one cluster, sorted by offset. They
+    /// are neither adopted nor deleted.
+    pub(super) forked: Vec<RemoteSegment>,
     /// The offsets at the start of the log whose records are no longer in the store.
     pub(super) deleted: Range<i64>,
     /// Whether the leader epoch is still too low for the log to continue after the segments.
@@ -126,7 +130,7 @@ pub(super) async fn plan(survey: &mut Survey, args: &AdoptArgs) -> Result<Vec<Ad
     let mut plan = Vec::new();
     for (key, found) in found {
         let adoption = plan_partition(survey, key, found).await?;
-        let left_out = adoption.replaced + adoption.of_other_cluster.len();
+        let left_out = adoption.replaced + adoption.of_other_cluster.len() + adoption.forked.len();
         if adoption.has_work() || left_out > 0 {
             plan.push(adoption);
         }
@@ -174,6 +178,7 @@ async fn plan_partition(survey: &mut Survey, key: Key, found: Found) -> Result<A
         .partition(key)
         .into_iter()
         .flat_map(|it| it.finished.values());
+    let listed = Vec::from_iter(listed.map(|it| &**it));
     // A segment that was uploaded during the survey is missing from the listing of the store. So
     // only the damage that the comparison has found counts as proof that a segment is gone.
     let damages = survey
@@ -184,7 +189,10 @@ async fn plan_partition(survey: &mut Survey, key: Key, found: Found) -> Result<A
     let gone = damages.filter(|it| it.kind == DamageKind::Missing && it.key.ends_with(LOG));
     let gone = BTreeSet::from_iter(gone.map(|it| it.segment));
     let is_stored = |it: &&RemoteSegment| !gone.contains(&it.id);
-    let stored = Vec::from_iter(listed.map(|it| &**it).filter(is_stored).cloned());
+    let stored = Vec::from_iter(listed.iter().copied().filter(is_stored).cloned());
+    // The segments that had records of the log until their objects were deleted.
+    let is_lost = |it: &&RemoteSegment| !is_stored(it) && log.hidden(it).is_none();
+    let lost = Vec::from_iter(listed.into_iter().filter(is_lost).cloned());
     // The offsets of the log that no stored segment has, so that its leader cannot serve them.
     let unreadable = log.holes(stored.iter());
     // The listed segments with records that the log lacks.
@@ -210,13 +218,13 @@ async fn plan_partition(survey: &mut Survey, key: Key, found: Found) -> Result<A
         .filter(|it| it.offsets.end > log.start)
     {
         // A segment belongs to the log if the last batch of their common offsets is equal in both.
-        // Where the log cannot serve that batch, the leader epochs decide.
+        // Where the log cannot serve that batch, the leader epochs and timestamps decide.
         let shared = segment.offsets.start.max(log.start)..segment.offsets.end.min(end);
         let last = shared.end - 1;
         let belongs = if shared.is_empty() {
             true
         } else if unreadable.iter().any(|it| it.contains(&last)) {
-            log.agreed_end(&segment) > shared.start
+            log.agreed_end(&segment) > shared.start && !histories::is_newer_than(&segment, &lost)
         } else {
             let of_store = survey.objects.batch_at(&partition, &segment, last).await;
             let of_store =
@@ -261,10 +269,16 @@ async fn plan_partition(survey: &mut Survey, key: Key, found: Found) -> Result<A
             .into_iter()
             .filter(|it| !is_uncertain || has_ended_epoch(it)),
     );
-    let overlaps = |a: &Range<i64>, b: &Range<i64>| a.start < b.end && b.start < a.end;
     // Never abandon a segment that may be the only copy of offsets that the log cannot serve.
-    replaced.retain(|it| !unreadable.iter().any(|hole| overlaps(hole, &it.offsets)));
+    let is_needed = |it: &RemoteSegment| unreadable.iter().any(|hole| overlap(hole, &it.offsets));
+    replaced.retain(|it| !is_needed(it));
+    // Only its time assigns a segment to the other cluster. If this cluster's list is damaged, the
+    // segment may be its own, so neither the segment nor its offsets are given up.
+    let (maybe_own, of_other_cluster): (Vec<_>, Vec<_>) =
+        found.of_other_cluster.into_iter().partition(is_needed);
     segments.sort_by_key(|it| (it.offsets.start, it.offsets.end));
+    let forked = histories::extract_forked(&survey.objects, &partition, &mut segments, end).await;
+    let forked = forked.map_err(|why| format!("{} cannot be read: {why}", survey.store))?;
 
     let newer = Vec::from_iter(segments.iter().filter(|it| it.offsets.end > log.end));
     // Whether the leader epoch has been raised by a rebuild since the segment was written.
@@ -280,6 +294,8 @@ async fn plan_partition(survey: &mut Survey, key: Key, found: Found) -> Result<A
     let starts = stored
         .iter()
         .chain(&segments)
+        .chain(&maybe_own)
+        .chain(&forked)
         .filter(|it| it.offsets.end > log.start);
     let starts = starts
         .map(|it| it.offsets.start)
@@ -296,7 +312,8 @@ async fn plan_partition(survey: &mut Survey, key: Key, found: Found) -> Result<A
         awaited,
         replaced: replaced_count + passed.len(),
         abandoned: replaced,
-        of_other_cluster: found.of_other_cluster,
+        of_other_cluster,
+        forked,
     })
 }
 

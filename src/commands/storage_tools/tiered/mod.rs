@@ -18,6 +18,7 @@
 mod adoption;
 mod cluster;
 mod deletion;
+mod histories;
 mod listing;
 mod ownership;
 mod report;

@@ -41,9 +41,17 @@ pub(super) async fn run(args: &AdoptArgs, goal: Goal) -> Result<bool, String> {
     problems.extend(survey.other_store_of_brokers(&args.places).await?);
     if !args.give_up_newer_records && plan.iter().any(|it| it.replaced > 0) {
         problems.push(
-            "a log has been written to since the restore, so the newer records in the store \
-             cannot be recovered. Restore again with stopped producers, or add \
+            "a log has gone on with other records, so the newer records in the store cannot be \
+             recovered. If it was restored, restore again with stopped producers. Otherwise add \
              --give-up-newer-records"
+                .to_owned(),
+        );
+    }
+    if !args.give_up_newer_records && plan.iter().any(|it| !it.forked.is_empty()) {
+        problems.push(
+            "two clusters have uploaded different records at the same offsets, and a log can have \
+             only one of them. Take the store over for one of those clusters, or remove the \
+             objects of the other, or add --give-up-newer-records to go on without these records"
                 .to_owned(),
         );
     }
@@ -138,6 +146,13 @@ fn describe(adoption: &Adoption, goal: Goal) -> String {
     if !adoption.abandoned.is_empty() && goal == Goal::TakeOver {
         let count = counted(adoption.abandoned.len(), "segment");
         lines.push(format!("delete {count} of these from the store"));
+    }
+    if let Some(first) = adoption.forked.first() {
+        lines.push(format!(
+            "leave {} from the offset {} on out, because they are of more than one cluster",
+            counted(adoption.forked.len(), "segment"),
+            first.offsets.start
+        ));
     }
     if !adoption.of_other_cluster.is_empty() {
         let verb = if goal == Goal::TakeOver {
