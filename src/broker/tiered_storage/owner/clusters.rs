@@ -58,8 +58,9 @@ pub struct OtherCluster {
     /// only cluster.
     pub has_returned: bool,
     /// Whether a third cluster may need the store: this one has displaced an earlier other cluster
-    /// whose wait was not over, or a third one has [objected](Clusters::after_objection). A wait
-    /// then goes on even if this one proves to be no separate cluster.
+    /// whose wait was not over, a broker has moved back to its place, or a third one has
+    /// [objected](Clusters::after_objection). A wait then goes on even if this one proves to be no
+    /// separate cluster.
     follows_another: bool,
 }
 
@@ -136,10 +137,16 @@ impl Clusters {
         }
         let recorded = self.brokers.get(&broker.node).copied();
         let moved_from = recorded.filter(|it| broker.fingerprint.has_moved_from(*it));
-        // A broker that is back in the original's place may run on a snapshot of the waiting
-        // cluster, so only one that has stayed all along disproves anything.
-        let has_stayed = |it: &mut OtherCluster| moved_from.is_none() && it.is_disproved_by(broker);
-        if let Some(mut same) = next.other.take_if(has_stayed) {
+        // A broker that has moved back to the original's place may run on a snapshot of the waiting
+        // cluster. From its next check on it looks like one that has stayed, so the flag must keep
+        // it from ending the wait.
+        if let Some(other) = &mut next.other
+            && moved_from.is_some()
+            && other.is_disproved_by(broker)
+        {
+            other.follows_another = true;
+        }
+        if let Some(mut same) = next.other.take_if(|it| it.is_disproved_by(broker)) {
             // Where both have an entry for a node, that of the moved broker is the newer one.
             same.brokers.append(&mut next.brokers);
             next.brokers = same.brokers;

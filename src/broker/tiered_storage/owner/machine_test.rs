@@ -327,7 +327,9 @@ fn a_snapshot_of_a_waiting_cluster_on_the_first_host_goes_on_waiting() {
     let first_place = world.clusters[FIRST].nodes[0].fingerprint;
     world.cluster_mut(back.cluster).nodes[0].fingerprint = first_place;
     world.start(back);
-    assert_eq!(right_of(&mut world, back), waits_for_days(7));
+    for _ in 0..2 {
+        assert_eq!(right_of(&mut world, back), waits_for_days(7));
+    }
 
     assert_eq!(
         right_of(&mut world, moved),
