@@ -187,7 +187,8 @@ fn a_cluster_that_shares_its_store_does_not_give_up_segments_that_its_list_has_l
 
     original.restart();
     let forced = format!("{TAKE_OVER} --give-up-newer-records");
-    expect_of(&original, &forced, 0, &["This cluster owns"]);
+    let plan = "with offsets that the log cannot serve";
+    expect_of(&original, &forced, 0, &[plan, "This cluster owns"]);
     expect_of(
         &original,
         "tiered adopt --execute",
@@ -251,6 +252,16 @@ fn a_lost_list_gets_all_segments_back_that_no_copy_contradicts() {
     let mut client = Connection::open(&original);
     assert_readable(&mut client, 0..10);
     assert_readable(&mut client, 11..16);
+
+    // The two segments that are left do not keep a later restore from continuing after newer ones.
+    let take_over = format!("{TAKE_OVER} --give-up-newer-records");
+    expect_of(&original, &take_over, 0, &["This cluster owns"]);
+    original.stop();
+    let mut restored = copy_of(&original, &store);
+    upload_and_stop(&mut original, 16..20);
+    expect_of(&restored, "quorum rebuild --execute", 0, &[]);
+    restored.restart();
+    expect_of(&restored, &take_over, 0, &["end of the log from 16 to 19"]);
 }
 
 #[test]

@@ -46,6 +46,9 @@ pub(super) struct Adoption {
     /// The unlisted segments that a copy of this cluster has uploaded to the same store. With
     /// `--keep-newer-records` this is empty, since they are candidates for adoption then.
     pub(super) of_other_cluster: Vec<RemoteSegment>,
+    /// The number of segments that would be `of_other_cluster`, but have offsets that the log cannot
+    /// serve. They are neither adopted nor deleted.
+    pub(super) maybe_own: usize,
     /// The unlisted segments that hold the records of more than one cluster, sorted by offset. They
     /// are neither adopted nor deleted.
     pub(super) forked: Vec<RemoteSegment>,
@@ -58,6 +61,11 @@ pub(super) struct Adoption {
 impl Adoption {
     pub(super) fn has_work(&self) -> bool {
         !(self.segments.is_empty() && self.awaited.is_empty() && self.deleted.is_empty())
+    }
+
+    /// The number of segments that are not adopted.
+    fn left_out(&self) -> usize {
+        self.replaced + self.of_other_cluster.len() + self.maybe_own + self.forked.len()
     }
 
     /// Among the segments that end beyond the log, the last one with the highest leader epoch.
@@ -130,8 +138,7 @@ pub(super) async fn plan(survey: &mut Survey, args: &AdoptArgs) -> Result<Vec<Ad
     let mut plan = Vec::new();
     for (key, found) in found {
         let adoption = plan_partition(survey, key, found).await?;
-        let left_out = adoption.replaced + adoption.of_other_cluster.len() + adoption.forked.len();
-        if adoption.has_work() || left_out > 0 {
+        if adoption.has_work() || adoption.left_out() > 0 {
             plan.push(adoption);
         }
     }
@@ -313,6 +320,7 @@ async fn plan_partition(survey: &mut Survey, key: Key, found: Found) -> Result<A
         replaced: replaced_count + passed.len(),
         abandoned: replaced,
         of_other_cluster,
+        maybe_own: maybe_own.len(),
         forked,
     })
 }

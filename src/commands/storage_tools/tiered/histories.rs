@@ -8,6 +8,7 @@ use std::collections::BTreeSet;
 use std::ops::Range;
 
 use barnabas_base::Uuid;
+use barnabas_protocol::records::batch::BatchHeader;
 use barnabas_tiered_storage::fault::Fault;
 use barnabas_tiered_storage::list::record::TopicIdPartitionEntry;
 use barnabas_tiered_storage::list::state::RemoteSegment;
@@ -20,8 +21,8 @@ pub(super) fn overlap(one: &Range<i64>, other: &Range<i64>) -> bool {
 /// Removes and returns the segments that may be of more than one history. `segments` must be sorted
 /// by their start offsets.
 ///
-/// Up to `log_end`, these are the segments that contradict each other. Beyond it, they are also all
-/// later ones, because nothing shows which of the histories these continue.
+/// These are the segments that contradict each other. If they reach `log_end`, all later ones are
+/// removed too, because nothing shows which of the histories these continue.
 pub(super) async fn extract_forked(
     objects: &Objects,
     partition: &TopicIdPartitionEntry,
@@ -32,7 +33,7 @@ pub(super) async fn extract_forked(
     let mut has_forked = false;
     let is_forked = |segment: &mut RemoteSegment| {
         let is_contradicted = contradicted.contains(&segment.id);
-        has_forked |= is_contradicted;
+        has_forked |= is_contradicted && segment.offsets.end >= log_end;
         is_contradicted || (has_forked && segment.offsets.end > log_end)
     };
     Ok(segments.extract_if(.., is_forked).collect())
@@ -78,7 +79,17 @@ async fn contradict(
     }
     let of_one = objects.batch_at(partition, one, last).await?;
     let of_other = objects.batch_at(partition, other, last).await?;
-    Ok(of_one != of_other)
+    Ok(is_as_written(&of_one, last) && is_as_written(&of_other, last) && of_one != of_other)
+}
+
+/// Whether these bytes are a batch with this offset that compaction has not changed. A topic can
+/// have been compacted before it was tiered, and each replica compacts at its own pace.
+fn is_as_written(batch: &[u8], offset: i64) -> bool {
+    BatchHeader::parse(batch).is_ok_and(|header| {
+        let offsets = header.base_offset..header.next_offset();
+        let has_all_records = i64::from(header.records_count) == offsets.end - offsets.start;
+        offsets.contains(&offset) && has_all_records && header.delete_horizon_ms().is_none()
+    })
 }
 
 fn epoch_at(segment: &RemoteSegment, offset: i64) -> Option<i32> {
@@ -88,7 +99,8 @@ fn epoch_at(segment: &RemoteSegment, offset: i64) -> Option<i32> {
 }
 
 /// Whether these segments of a log cover all offsets of `segment`, but have no record as new as its
-/// newest. That shows another history even if their objects are gone.
+/// newest. That shows another history even if their objects are gone. Only for records without
+/// timestamps can it be wrong, since their segments have the time of a file instead.
 pub(super) fn is_newer_than(segment: &RemoteSegment, of_log: &[RemoteSegment]) -> bool {
     let overlaps = |it: &&RemoteSegment| overlap(&it.offsets, &segment.offsets);
     let mut covering = Vec::from_iter(of_log.iter().filter(overlaps));
@@ -107,6 +119,7 @@ pub(super) fn is_newer_than(segment: &RemoteSegment, of_log: &[RemoteSegment]) -
 mod tests {
     use super::*;
     use barnabas_base::NodeId;
+    use barnabas_protocol::records::build::BatchBuilder;
 
     fn segment(offsets: Range<i64>, max_timestamp_ms: i64) -> RemoteSegment {
         RemoteSegment {
@@ -120,6 +133,26 @@ mod tests {
             started_ms: 0,
             origin: None,
         }
+    }
+
+    #[test]
+    fn a_batch_that_compaction_may_have_changed_is_not_compared() {
+        let mut builder = BatchBuilder::new(10);
+        for _ in 0..3 {
+            builder.append(0, None, None, &[]);
+        }
+        let written = BatchHeader::parse(&builder.build().unwrap()).unwrap();
+        assert!(is_as_written(&written.to_bytes(), 12));
+        assert!(!is_as_written(&written.to_bytes(), 9));
+        assert!(!is_as_written(&[], 12));
+
+        let mut thinned = written;
+        thinned.records_count = 2;
+        assert!(!is_as_written(&thinned.to_bytes(), 12));
+
+        let mut with_horizon = written;
+        with_horizon.set_delete_horizon_bit(true);
+        assert!(!is_as_written(&with_horizon.to_bytes(), 12));
     }
 
     #[test]

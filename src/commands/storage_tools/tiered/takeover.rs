@@ -50,8 +50,9 @@ pub(super) async fn run(args: &AdoptArgs, goal: Goal) -> Result<bool, String> {
     if !args.give_up_newer_records && plan.iter().any(|it| !it.forked.is_empty()) {
         problems.push(
             "two clusters have uploaded different records at the same offsets, and a log can have \
-             only one of them. Take the store over for one of those clusters, or remove the \
-             objects of the other, or add --give-up-newer-records to go on without these records"
+             only one of them. Remove the objects of the other one from the store, or add \
+             --give-up-newer-records to go on without these records; see \
+             docs/operate/tiered-storage.md#lost-disks-and-a-lost-list"
                 .to_owned(),
         );
     }
@@ -146,6 +147,13 @@ fn describe(adoption: &Adoption, goal: Goal) -> String {
     if !adoption.abandoned.is_empty() && goal == Goal::TakeOver {
         let count = counted(adoption.abandoned.len(), "segment");
         lines.push(format!("delete {count} of these from the store"));
+    }
+    if adoption.maybe_own > 0 {
+        lines.push(format!(
+            "leave {} with offsets that the log cannot serve; run `barnabas tiered adopt` again \
+             after the take-over",
+            counted(adoption.maybe_own, "segment")
+        ));
     }
     if let Some(first) = adoption.forked.first() {
         lines.push(format!(
