@@ -1,5 +1,5 @@
-//! Clusters that start on copied disks or other machines while their original is stopped. Such a copy
-//! looks exactly like a move.
+//! Clusters that start on copied disks or other machines while their original is stopped. Such a
+//! copy looks exactly like a move.
 
 use std::fs;
 use std::ops::Range;

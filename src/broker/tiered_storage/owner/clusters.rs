@@ -294,7 +294,7 @@ impl Clusters {
 }
 
 impl OtherCluster {
-    /// Whether it is known to have run since the wait began. An objection does not show that, since
+    /// Whether the record shows that it has run since the wait began. An objection does not, since
     /// it comes from a third cluster.
     pub fn has_itself_returned(&self) -> bool {
         self.has_returned && !self.follows_another

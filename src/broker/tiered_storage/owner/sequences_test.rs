@@ -61,8 +61,8 @@ enum Event {
     Stop(usize),
     /// Its disks are copied, which makes a further cluster.
     Copy(usize),
-    /// It stops, and its disks start on other hosts as a further cluster. If it starts again itself,
-    /// those were snapshots.
+    /// It stops, and its disks start on other hosts as a further cluster. If it starts again
+    /// itself, those were snapshots.
     Move(usize),
     /// Its first broker starts again on another host, with a copy of its disk.
     MoveOneBroker(usize),

@@ -46,8 +46,8 @@ pub(super) struct Adoption {
     /// The unlisted segments that a copy of this cluster has uploaded to the same store. With
     /// `--keep-newer-records` this is empty, since they are candidates for adoption then.
     pub(super) of_other_cluster: Vec<RemoteSegment>,
-    /// The number of segments that would be `of_other_cluster`, but have offsets that the log cannot
-    /// serve. They are neither adopted nor deleted.
+    /// The number of segments that would be `of_other_cluster`, but have offsets that the log
+    /// cannot serve. They are neither adopted nor deleted.
     pub(super) maybe_own: usize,
     /// The unlisted segments that hold the records of more than one cluster, sorted by offset. They
     /// are neither adopted nor deleted.

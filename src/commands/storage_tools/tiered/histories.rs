@@ -1,8 +1,8 @@
 //! Finds proof that segments with equal offsets hold different records.
 //!
-//! Copies of a cluster use the same leader epochs, and brokers choose a segment by its epochs alone.
-//! If the segments of two copies were adopted together, consumers would get a mixture of records
-//! that no log has ever had.
+//! Copies of a cluster use the same leader epochs, and brokers choose a segment by its epochs
+//! alone. If the segments of two copies were adopted together, consumers would get a mixture of
+//! records that no log has ever had.
 
 use std::collections::BTreeSet;
 use std::ops::Range;
