@@ -1,0 +1,10 @@
+//! The packages for pytest, Node.js, JUnit and Go, each installed from its file outside the checkout.
+
+mod java;
+mod node;
+mod project;
+mod python;
+
+mod release {
+    mod go;
+}
