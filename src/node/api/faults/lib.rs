@@ -7,6 +7,7 @@
 //! - `table`: all rules with their hits.
 //! - `journal`: the latest requests.
 //! - `positions`: which members of groups have begun to read. `observe` finds that in requests.
+//! - `start_offsets`: the offsets at which they have begun.
 //! - `reset`: what requests meet during and after a reset of the records.
 //! - `intercept`: executes a request under the rules.
 //! - `client_apis`: the APIs that faults can reach.
@@ -39,6 +40,7 @@ pub mod rule;
 pub mod selection;
 mod share;
 mod share_offsets;
+mod start_offsets;
 pub mod table;
 
 pub use self::client_apis::client_api;

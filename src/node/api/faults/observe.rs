@@ -2,7 +2,7 @@
 //! is assigned a partition, looks up an offset or fetches.
 
 use std::any::Any;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use kafka_protocol::messages::{
@@ -50,10 +50,12 @@ impl Positions {
             }))
         };
         if let Some(fetch) = request.downcast_mut::<FetchRequest>() {
-            let lost = out_of_range(ctx, fetch);
-            partitions
-                .filter(|it| !lost.contains(it))
-                .for_each(|it| self.fetched(it, client_of(ctx), &connection_of(ctx)));
+            let offsets = fetch_offsets(ctx, fetch);
+            let lost = out_of_range(ctx, &offsets);
+            for partition in partitions.filter(|it| !lost.contains(it)) {
+                let offset = offsets.get(&partition).copied();
+                self.fetched(partition, offset, client_of(ctx), &connection_of(ctx));
+            }
             if self.is_starting(client_of(ctx)) {
                 fetch.max_wait_ms = fetch.max_wait_ms.min(STARTING_WAIT_MS);
             }
@@ -147,22 +149,31 @@ impl Positions {
     }
 }
 
-/// The partitions in which the consumer will have to look up another offset.
-fn out_of_range(ctx: &RequestContext, fetch: &FetchRequest) -> BTreeSet<PartitionId> {
-    let mut lost = BTreeSet::new();
+/// The offset of each partition that a fetch lists and this broker has.
+fn fetch_offsets(ctx: &RequestContext, fetch: &FetchRequest) -> BTreeMap<PartitionId, i64> {
+    let mut offsets = BTreeMap::new();
     for topic in &fetch.topics {
-        let id = ctx
-            .image()
-            .topics
-            .topic_id(&topic.topic)
-            .unwrap_or_else(|| TopicId(topic.topic_id.into()));
+        let by_name = ctx.image().topics.topic_id(&topic.topic);
+        let id = by_name.unwrap_or_else(|| TopicId(topic.topic_id.into()));
         for it in &topic.partitions {
-            let replica = ctx.broker.replicas.partition(id, it.partition);
-            lost.extend(
-                replica
-                    .filter(|replica| !is_in_log(replica, it.fetch_offset))
-                    .map(|it| it.key()),
-            );
+            if ctx.broker.replicas.partition(id, it.partition).is_some() {
+                offsets.insert((id, it.partition), it.fetch_offset);
+            }
+        }
+    }
+    offsets
+}
+
+/// The partitions in which the consumer will have to look up another offset.
+fn out_of_range(
+    ctx: &RequestContext,
+    offsets: &BTreeMap<PartitionId, i64>,
+) -> BTreeSet<PartitionId> {
+    let mut lost = BTreeSet::new();
+    for (&(topic, index), &offset) in offsets {
+        let replica = ctx.broker.replicas.partition(topic, index);
+        if replica.is_some_and(|it| !is_in_log(&it, offset)) {
+            lost.insert((topic, index));
         }
     }
     lost

@@ -10,12 +10,13 @@
 //! certain, `DOUBT_MAX` starts again at its OffsetFetch request, which names the group and directly
 //! precedes the lookup of the position.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 
+use super::start_offsets::StartOffsets;
 use barnabas_base::TopicId;
 use barnabas_os::clock;
 
@@ -27,7 +28,11 @@ pub type PartitionId = (TopicId, i32);
 pub(super) type Connection = Weak<dyn Send + Sync>;
 
 #[derive(Default)]
-pub struct Positions(Mutex<BTreeMap<PartitionId, Readers>>);
+pub struct Positions {
+    readers: Mutex<BTreeMap<PartitionId, Readers>>,
+    /// These outlast the members. This lock is taken after that of `readers`.
+    starts: Mutex<StartOffsets>,
+}
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct GroupMember {
@@ -85,7 +90,7 @@ struct Owner {
 impl Positions {
     /// The position of a member in a partition that its coordinator has assigned to it.
     pub fn of(&self, member: &GroupMember, partition: PartitionId) -> Position {
-        let mut all = self.0.lock();
+        let mut all = self.readers.lock();
         let readers = all.entry(partition).or_default();
         // If the assignment was not seen, as in a streams group, neither is the request for the offset.
         let owner = readers.assign(member, false);
@@ -104,6 +109,18 @@ impl Positions {
         }
     }
 
+    /// The offset at which a group has begun to read each partition. There are several if the
+    /// requests leave a doubt.
+    pub fn start_offsets(&self, group: &str) -> BTreeMap<PartitionId, BTreeSet<i64>> {
+        self.starts.lock().of(group)
+    }
+
+    /// Forgets the members and the start offsets of all other groups.
+    pub fn retain_groups(&self, keeps: impl Fn(&Arc<str>) -> bool) {
+        self.retain(|member, _| keeps(&member.group));
+        self.starts.lock().retain_groups(keeps);
+    }
+
     /// Forgets the partitions of a member, except for those that it keeps.
     pub fn revoke(&self, group: &str, member: &str, kept: &[PartitionId]) {
         self.retain(|it, partition| {
@@ -112,7 +129,7 @@ impl Positions {
     }
 
     pub fn retain(&self, keeps: impl Fn(&GroupMember, &PartitionId) -> bool) {
-        self.0.lock().retain(|partition, readers| {
+        self.readers.lock().retain(|partition, readers| {
             readers.owners.retain(|it| keeps(&it.member, partition));
             readers
                 .fetching
@@ -124,7 +141,7 @@ impl Positions {
     /// Replaces the partitions of a member.
     pub(super) fn assign(&self, member: &GroupMember, partitions: &[PartitionId]) {
         self.revoke(&member.group, &member.id, partitions);
-        let mut all = self.0.lock();
+        let mut all = self.readers.lock();
         for partition in partitions {
             all.entry(*partition).or_default().assign(member, true);
         }
@@ -132,14 +149,14 @@ impl Positions {
 
     /// Whether a member with this client id has just got a partition, and is not yet known to read it.
     pub(super) fn is_starting(&self, client: &str) -> bool {
-        let mut all = self.0.lock();
+        let mut all = self.readers.lock();
         all.values_mut()
             .any(|it| it.owners_with(client).any(|it| it.is_in_doubt()))
     }
 
     /// Records the connection on which a member sends its heartbeats.
     pub(super) fn heard_from(&self, group: &str, member: &str, connection: &Connection) {
-        let mut all = self.0.lock();
+        let mut all = self.readers.lock();
         for owner in all.values_mut().flat_map(|it| &mut it.owners) {
             if &*owner.member.id == member && &*owner.member.group == group {
                 owner.heartbeats = Some(connection.clone());
@@ -150,7 +167,7 @@ impl Positions {
     /// Records that a member has fetched or committed its group's offset. This ends its
     /// preparation, and restarts its count of fetches and its `DOUBT_MAX`.
     pub(super) fn used_commit(&self, partition: PartitionId, group: &str, client: &str) {
-        if let Some(readers) = self.0.lock().get_mut(&partition)
+        if let Some(readers) = self.readers.lock().get_mut(&partition)
             && let Some(owner) = readers
                 .owners_with(client)
                 .find(|it| &*it.member.group == group)
@@ -166,7 +183,7 @@ impl Positions {
 
     /// Records a ListOffsets response, after which the connection fetches from a new position.
     pub(super) fn looked_up(&self, partition: PartitionId, connection: &Connection) {
-        let mut all = self.0.lock();
+        let mut all = self.readers.lock();
         let Some(readers) = all.get_mut(&partition) else {
             return;
         };
@@ -176,15 +193,28 @@ impl Positions {
     }
 
     /// Records a fetch. The first one of a connection, or the first after a lookup, counts as the
-    /// start of one of the members with this client id.
-    pub(super) fn fetched(&self, partition: PartitionId, client: &str, connection: &Connection) {
-        let mut all = self.0.lock();
+    /// start of one of the members with this client id. An incremental fetch may have no `offset`.
+    pub(super) fn fetched(
+        &self,
+        partition: PartitionId,
+        offset: Option<i64>,
+        client: &str,
+        connection: &Connection,
+    ) {
+        let mut all = self.readers.lock();
         let readers = all.entry(partition).or_default();
         let known = readers.take_fetcher(connection);
         let may_use = |owner: &Owner| known.as_ref().is_none_or(|it| owner.may_use(&it.groups));
         let owners = readers.owners_with(client).filter(|it| may_use(it));
         let groups = if known.as_ref().is_none_or(|it| it.has_looked_up) {
-            count_start(owners.collect())
+            let started = count_start(owners.collect());
+            if let Some(offset) = offset {
+                let mut starts = self.starts.lock();
+                for owner in &started {
+                    starts.add(&owner.member.group, partition, offset, owner.is_certain);
+                }
+            }
+            started.iter().map(|it| it.member.group.clone()).collect()
         } else {
             owners.for_each(|it| it.is_active = true);
             known.map(|it| it.groups).unwrap_or_default()
@@ -198,9 +228,9 @@ impl Positions {
 }
 
 /// Counts a connection that has begun to read, and that may belong to any of `owners`. Once there
-/// are as many starts as candidates, all are certain. Returns the groups for which the connection
+/// are as many starts as candidates, all are certain. Returns the members for which the connection
 /// is likely to be reading.
-fn count_start(mut owners: Vec<&mut Owner>) -> Vec<Arc<str>> {
+fn count_start(mut owners: Vec<&mut Owner>) -> Vec<&mut Owner> {
     // Prefer the members that are within `DOUBT_MAX`. A later one may be dead, and must not delay
     // the others.
     if owners.iter().any(|it| it.is_in_doubt()) {
@@ -214,7 +244,7 @@ fn count_start(mut owners: Vec<&mut Owner>) -> Vec<Arc<str>> {
     }
     owners.retain(|it| it.is_certain || !it.is_preparing);
     owners.iter_mut().for_each(|it| it.is_active = true);
-    owners.iter().map(|it| it.member.group.clone()).collect()
+    owners
 }
 
 impl Readers {
@@ -301,7 +331,7 @@ mod tests {
     async fn other_consumers_with_the_same_client_id_give_no_position() {
         let positions = Positions::default();
         let [earlier, first, second] = [(); 3].map(|()| connect());
-        positions.fetched(ORDERS, CLIENT, &earlier.1);
+        positions.fetched(ORDERS, None, CLIENT, &earlier.1);
         let members = ["billing", "shipping"].map(|it| assigned(&positions, it));
         for (connection, is_known) in [
             (&earlier, false),
@@ -309,7 +339,7 @@ mod tests {
             (&first, false),
             (&second, true),
         ] {
-            positions.fetched(ORDERS, CLIENT, &connection.1);
+            positions.fetched(ORDERS, None, CLIENT, &connection.1);
             assert_eq!(
                 members.each_ref().map(|it| positions.is_known(it, ORDERS)),
                 [is_known; 2]
@@ -324,7 +354,7 @@ mod tests {
         let member = assigned(&positions, "billing");
         for kept in [&[][..], &[ORDERS]] {
             positions.looked_up(ORDERS, &connection);
-            positions.fetched(ORDERS, CLIENT, &connection);
+            positions.fetched(ORDERS, None, CLIENT, &connection);
             positions.revoke("billing", "m", kept);
             positions.assign(&member, &[ORDERS]);
             assert_eq!(positions.is_known(&member, ORDERS), !kept.is_empty());
@@ -351,7 +381,7 @@ mod tests {
         positions.looked_up(ORDERS, &connection);
         clock::sleep(2 * DOUBT_MAX).await;
         assert!(!positions.is_known(&member, ORDERS));
-        positions.fetched(ORDERS, CLIENT, &connection);
+        positions.fetched(ORDERS, None, CLIENT, &connection);
         assert!(positions.is_known(&member, ORDERS));
     }
 
@@ -363,19 +393,19 @@ mod tests {
             if is_in_group {
                 assigned(&positions, "shipping");
             }
-            positions.fetched(ORDERS, CLIENT, &busy.1);
+            positions.fetched(ORDERS, None, CLIENT, &busy.1);
             let slow = assigned(&positions, "billing");
             clock::sleep(2 * DOUBT_MAX).await;
-            positions.fetched(ORDERS, CLIENT, &busy.1);
+            positions.fetched(ORDERS, None, CLIENT, &busy.1);
             positions.looked_up(ORDERS, &busy.1);
-            positions.fetched(ORDERS, CLIENT, &busy.1);
+            positions.fetched(ORDERS, None, CLIENT, &busy.1);
             assert!(!positions.is_known(&slow, ORDERS));
             if !seeks {
                 positions.used_commit(ORDERS, "billing", CLIENT);
-                positions.fetched(ORDERS, CLIENT, &busy.1);
+                positions.fetched(ORDERS, None, CLIENT, &busy.1);
                 assert!(!positions.is_known(&slow, ORDERS));
             }
-            positions.fetched(ORDERS, CLIENT, &own.1);
+            positions.fetched(ORDERS, None, CLIENT, &own.1);
             assert!(positions.is_known(&slow, ORDERS));
         }
     }
@@ -386,13 +416,13 @@ mod tests {
         let [other, own] = [(); 2].map(|()| connect());
         for (group, connection) in [("shipping", &other), ("billing", &own)] {
             assigned(&positions, group);
-            positions.fetched(ORDERS, CLIENT, &connection.1);
+            positions.fetched(ORDERS, None, CLIENT, &connection.1);
         }
         positions.revoke("billing", "m", &[]);
         let member = assigned(&positions, "billing");
         clock::sleep(DOUBT_MAX).await;
         for (connection, is_known) in [(&other, false), (&own, true)] {
-            positions.fetched(ORDERS, CLIENT, &connection.1);
+            positions.fetched(ORDERS, None, CLIENT, &connection.1);
             assert_eq!(positions.is_known(&member, ORDERS), is_known);
         }
     }
@@ -410,7 +440,7 @@ mod tests {
         positions.looked_up(ORDERS, &connection);
         assert_eq!(positions.of(&member, ORDERS), Position::Unknown);
         assert!(positions.is_starting(CLIENT));
-        positions.fetched(ORDERS, CLIENT, &connection);
+        positions.fetched(ORDERS, None, CLIENT, &connection);
         assert!(!positions.is_starting(CLIENT));
         assert_eq!(positions.of(&member, ORDERS), Position::Known);
         drop(open);
@@ -420,12 +450,50 @@ mod tests {
         assert_eq!(positions.of(&member, ORDERS), Position::Known);
     }
 
+    fn start_offsets(positions: &Positions, group: &str) -> Vec<i64> {
+        Vec::from_iter(positions.start_offsets(group).into_values().flatten())
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn the_start_offset_of_a_group_is_that_of_its_first_fetch() {
+        let positions = Positions::default();
+        let connections = [(); 4].map(|()| connect());
+        let groups = ["billing", "shipping", "billing"];
+        for ((group, offset), connection) in groups.into_iter().zip(1..).zip(&connections) {
+            positions.revoke(group, "m", &[]);
+            assigned(&positions, group);
+            positions.fetched(ORDERS, Some(offset), CLIENT, &connection.1);
+        }
+        // A consumer without a group.
+        positions.fetched(ORDERS, Some(9), CLIENT, &connections[3].1);
+        assert_eq!(start_offsets(&positions, "billing"), [1]);
+        assert_eq!(start_offsets(&positions, "shipping"), [2]);
+
+        positions.retain_groups(|it| &**it == "shipping");
+        assert!(start_offsets(&positions, "billing").is_empty());
+        assert_eq!(start_offsets(&positions, "shipping"), [2]);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn groups_that_start_together_with_one_client_id_have_both_offsets() {
+        let positions = Positions::default();
+        for group in ["billing", "shipping"] {
+            assigned(&positions, group);
+            positions.used_commit(ORDERS, group, CLIENT);
+        }
+        for offset in [0, 5] {
+            positions.fetched(ORDERS, Some(offset), CLIENT, &connect().1);
+        }
+        assert_eq!(start_offsets(&positions, "billing"), [0, 5]);
+        assert_eq!(start_offsets(&positions, "shipping"), [0, 5]);
+    }
+
     #[tokio::test(start_paused = true)]
     async fn nothing_remains_of_a_consumer_that_has_left() {
         let positions = Positions::default();
         assigned(&positions, "billing");
-        positions.fetched(ORDERS, CLIENT, &connect().1);
+        positions.fetched(ORDERS, None, CLIENT, &connect().1);
         positions.revoke("billing", "m", &[]);
-        assert!(positions.0.lock().is_empty());
+        assert!(positions.readers.lock().is_empty());
     }
 }
