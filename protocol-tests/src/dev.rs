@@ -90,6 +90,16 @@ impl DevCluster {
         self.call("DELETE", path, "").expect_success()
     }
 
+    /// The same for GET of a path whose response is plain text.
+    #[track_caller]
+    pub fn get_text(&self, path: &str) -> String {
+        let host = format!("Host: {}", self.control_address());
+        let request = http::request(&format!("GET /test{path}"), &[&host], "");
+        let response = http::send(self.control_address(), &request).expect("a response");
+        assert_eq!(response.status, 200, "{}", response.body);
+        response.body
+    }
+
     /// Makes a call that may fail.
     #[track_caller]
     pub fn call(&self, method: &str, path: &str, body: impl ToString) -> Reply {

@@ -69,7 +69,7 @@ pub fn run(args: CheckArgs) -> ExitCode {
         let start = StartArgs {
             config: Some(path),
             overrides: args.overrides,
-            metrics: None,
+            ..StartArgs::default()
         };
         report.has_file = true;
         file::check(&start, &mut report);

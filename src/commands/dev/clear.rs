@@ -24,15 +24,20 @@ const PAUSE: Duration = Duration::from_millis(1);
 type ShareOffsets = BTreeMap<TopicId, (Arc<str>, BTreeMap<i32, i64>)>;
 
 impl Cluster {
-    /// Deletes all records of the topics of clients, and moves all groups past them. All brokers
-    /// must be running. After a failure, the call can be repeated.
-    pub(super) async fn clear_records(self: &Arc<Self>) -> Result<(), Pending> {
+    /// Deletes the records of the topics of clients except for `kept_topics`, and moves all groups
+    /// past them. All brokers must be running. After a failure, the call can be repeated.
+    pub(super) async fn clear_records(
+        self: &Arc<Self>,
+        kept_topics: &BTreeSet<String>,
+    ) -> Result<(), Pending> {
         self.wait_until_applied().await;
         self.end_writes().await?;
         self.settle().await?;
-        let partitions = self.partitions_of_clients()?;
+        let all = self.partitions_of_clients()?.into_iter();
+        let (kept, partitions): (Vec<_>, Vec<_>) =
+            all.partition(|it| kept_topics.contains(&*it.name.topic));
         let ends = self.high_watermarks(&partitions).await?;
-        self.requests.resets.cleared.replace(ends.clone());
+        self.note_cleared(&ends, &kept);
         self.share_high_watermarks().await?;
         let groups = self.delete_records(&ends).await?;
         for group in groups.iter().filter(|it| !it.share_partitions.is_empty()) {
@@ -44,11 +49,19 @@ impl Cluster {
                 .filter(|it| it.members == 0)
                 .map(|it| &it.group),
         );
-        self.requests
-            .positions
-            .retain(|it, _| !empty.contains(&it.group));
+        let positions = &self.requests.positions;
+        positions.retain_groups(|group| !empty.contains(group));
         self.requests.journal.clear();
         Ok(())
+    }
+
+    /// Lets consumers skip the deleted records, also those that an earlier reset has deleted from a
+    /// partition that is kept now.
+    fn note_cleared(&self, ends: &ClearedEnds, kept: &[LedPartition]) {
+        let cleared = &self.requests.resets.cleared;
+        let mut all = (**ends).clone();
+        all.extend(kept.iter().map(|it| (it.key(), cleared.skip(it.key(), 0))));
+        cleared.replace(Arc::new(all));
     }
 
     /// The partitions of all topics that are not internal.

@@ -20,12 +20,13 @@ use thiserror::Error;
 use tokio::sync::oneshot;
 
 use super::data_dir::{self, DataDir, DataLocation};
+use super::leases::Leases;
 use super::node::{DevNode, NodeState, NotRunning};
 use super::options::CLIENT_LISTENER;
 use super::ports::Ports;
+use super::registry::RegistryAddress;
 use super::store::{Store, StoreFault};
 use barnabas_admin::declared::file::{self, LocalNode};
-use barnabas_admin::declared::resources::Topic;
 use barnabas_api_common::state::advertised::{AdvertisedAddresses, HostAndPorts};
 use barnabas_api_dispatch::new_request_controls;
 use barnabas_api_faults::RequestControls;
@@ -82,6 +83,15 @@ pub(super) enum StopMode {
     Freeze,
 }
 
+/// What the user has chosen beyond the options of the nodes.
+pub(crate) struct Choices {
+    pub(crate) advertised_host: Option<String>,
+    pub(crate) registry: Option<RegistryAddress>,
+    pub(crate) leases: Arc<Leases>,
+    pub(crate) given_options: BTreeMap<String, String>,
+    pub(crate) warnings: Vec<String>,
+}
+
 /// The cluster, and all that the control API changes.
 pub(crate) struct Cluster {
     pub(super) ports: Ports,
@@ -90,9 +100,14 @@ pub(crate) struct Cluster {
     pub(super) requests: Arc<RequestControls>,
     /// The part of the clock's jumps that the controller has applied to delegation tokens.
     pub(super) tokens_aged_ms: AtomicI64,
+    pub(super) leases: Arc<Leases>,
+    /// Where clients reach the schema registry, if there is one.
+    pub(super) registry: Option<RegistryAddress>,
+    /// The options as the user has written them, before defaults and additions.
+    pub(super) given_options: BTreeMap<String, String>,
+    /// The messages about options that are ignored.
+    pub(super) warnings: Vec<String>,
     configs: BTreeMap<NodeId, BrokerConfig>,
-    /// The topics of `--topic`, which are created at startup and after each reset.
-    topics: Vec<Arc<Topic>>,
     data: Arc<DataDir>,
     /// The most recently launched instance of each node, which may have stopped since.
     nodes: Mutex<BTreeMap<NodeId, Arc<DevNode>>>,
@@ -109,19 +124,19 @@ impl Cluster {
         ports: Ports,
         location: DataLocation,
         mut configs: BTreeMap<NodeId, BrokerConfig>,
-        advertised_host: Option<String>,
-        topics: Vec<Arc<Topic>>,
+        choices: Choices,
     ) -> Result<Arc<Self>, Fault> {
         let given_id = configs.values().find_map(BrokerConfig::given_cluster_id);
         let ids = configs.keys().copied().collect();
-        let data = DataDir::open(location, ids, ports.brokers.len(), given_id)?;
+        let data = DataDir::open(location, ids, choices.leases.own.broker_ids(), given_id)?;
         for config in configs.values_mut() {
             config.cluster_id_variable = Some(data.cluster_id());
         }
         let broker = configs.values().find(|it| it.roles.broker);
         let store = broker.and_then(|it| Store::of(it, &data));
+        let own_host = ports.specific_host().map(str::to_owned);
         let addresses = HostAndPorts {
-            host: advertised_host.or_else(|| ports.specific_host().map(str::to_owned)),
+            host: choices.advertised_host.or(own_host),
             ports: ports.of_clients(),
         };
         Ok(Arc::new(Self {
@@ -129,8 +144,11 @@ impl Cluster {
             requests: new_request_controls(),
             tokens_aged_ms: AtomicI64::new(0),
             ports,
+            leases: choices.leases,
+            registry: choices.registry,
+            given_options: choices.given_options,
+            warnings: choices.warnings,
             configs,
-            topics,
             data: Arc::new(data),
             nodes: Mutex::default(),
             turn: tokio::sync::Mutex::default(),
@@ -145,7 +163,7 @@ impl Cluster {
             first_producer_id: ProducerId(i64::from(self.data.resets()) * PRODUCER_IDS_PER_RESET),
             advertised: self.advertised.clone(),
             requests: self.requests.clone(),
-            topics: self.topics.clone(),
+            topics: self.leases.own.topics.clone(),
         }
     }
 
@@ -196,14 +214,16 @@ impl Cluster {
         brokers
     }
 
+    pub(super) fn all_brokers_run(&self) -> bool {
+        self.running_brokers().len() == self.ports.brokers.len()
+    }
+
     pub(super) fn running_ids(&self) -> Vec<NodeId> {
         self.running_brokers().iter().map(|it| it.id).collect()
     }
 
-    /// The node of the controller, which is the first one.
     pub(super) fn controller(&self) -> Result<Arc<DevNode>, NotRunning> {
-        let first = self.configs.keys().next();
-        self.node(*first.expect("a cluster has a node"))
+        self.node(self.ports.controller_id())
     }
 
     /// The most recently launched instance of a node, which may have stopped since.
@@ -239,9 +259,10 @@ impl Cluster {
     /// Starts all nodes, and returns when each broker serves clients and has seen the others.
     pub(crate) async fn start(&self) -> Result<(), Fault> {
         // A broker that finds the port of the controller closed would wait before its next attempt.
-        let mut ids = self.configs.keys().copied();
-        try_join_all(ids.next().map(|controller| self.launch(controller))).await?;
-        try_join_all(ids.map(|id| self.launch(id))).await?;
+        let controller = self.ports.controller_id();
+        self.launch(controller).await?;
+        let others = self.configs.keys().filter(|id| **id != controller);
+        try_join_all(others.map(|id| self.launch(*id))).await?;
         self.wait_until_applied().await;
         // Read the brokers' ids for the store now, because a test may empty the directory of a
         // broker before the next reset.
@@ -261,7 +282,7 @@ impl Cluster {
         self.crash_all().await;
         self.requests.clear();
         self.requests.resets.forget_transactions();
-        self.requests.positions.retain(|_, _| false);
+        self.requests.positions.retain_groups(|_| false);
         clock_jumps::clear();
         self.tokens_aged_ms.store(0, Ordering::Relaxed);
         record_ages::retain_topics(|_| false);

@@ -1,7 +1,8 @@
 //! `barnabas dev`: runs a cluster for tests until a signal arrives, or its parent ends.
 //!
-//! Standard output gets only the addresses, once the cluster is ready. The log goes to standard error.
+//! Standard output gets the addresses once the cluster is ready. The log goes to standard error.
 
+use std::collections::BTreeMap;
 use std::io::{self, Write};
 use std::path::PathBuf;
 use std::process::ExitCode;
@@ -10,27 +11,26 @@ use std::sync::Arc;
 use clap::Args;
 use tokio::sync::oneshot;
 
-use crate::cluster::Cluster;
+use crate::cluster::{Choices, Cluster};
 use crate::control::{ControlServer, parse_host};
 use crate::data_dir::DataLocation;
+use crate::leases::Leases;
 use crate::options::{NodeOptions, check_metrics_ports};
 use crate::ports::Ports;
+use crate::printed::{address_lines, warning_lines};
 use crate::registry::RegistryRelay;
-use barnabas_admin::declared::resources::Topic;
-use barnabas_admin::declared::variable::parse_short_entry;
+use crate::test_settings::TestSettings;
 use barnabas_base::logging::warn;
 use barnabas_config::listeners::HttpAddress;
 use barnabas_logging::{Stream, fail};
 use barnabas_os::disk::Disk;
-use barnabas_os::limits;
 use barnabas_os::tasks::spawn_thread;
+use barnabas_os::{limits, signals};
 use barnabas_server::StopSignals;
 use barnabas_settings::StartArgs;
 
 const LOGGER: &str = "barnabas::cli::dev";
 
-/// The most brokers of a cluster. Each node has threads and files of its own.
-const NODES_MAX: i64 = 32;
 /// Replaces the help of `--metrics`, whose usual port belongs to the control API in this command.
 const METRICS_HELP: &str = "Serve the metrics and health checks of the first broker, for example at \
                             localhost:9405; the others follow";
@@ -40,10 +40,8 @@ const METRICS_HELP: &str = "Serve the metrics and health checks of the first bro
 #[command(args_override_self = true)]
 #[command(mut_arg("metrics", |it| it.help(METRICS_HELP)))]
 pub struct DevArgs {
-    /// The number of brokers, which get the ids 1, 2 and so on.
-    #[arg(long, value_name = "N", default_value_t = 1)]
-    #[arg(value_parser = clap::value_parser!(u16).range(1..=NODES_MAX))]
-    nodes: u16,
+    #[command(flatten)]
+    settings: TestSettings,
     /// The port of the first broker; the others follow. With 0, each gets a free port.
     #[arg(long, value_name = "FIRST", default_value_t = 9092)]
     port: u16,
@@ -63,13 +61,6 @@ pub struct DevArgs {
     /// A name by which the console and the control API are reached; can be repeated.
     #[arg(long, value_name = "NAME", value_parser = parse_host)]
     allow_host: Vec<String>,
-    /// A YAML file with the topics, groups, users, ACLs, quotas and schemas to create at startup
-    /// and after each reset.
-    #[arg(long, value_name = "FILE")]
-    resources: Option<String>,
-    /// A topic to create at startup and after each reset; can be repeated.
-    #[arg(long = "topic", value_name = "NAME[:PARTITIONS]", value_parser = parse_short_entry)]
-    topics: Vec<Arc<Topic>>,
     /// Keep the data in this directory. Otherwise it is temporary, and removed at the exit.
     #[arg(long, value_name = "DIRECTORY")]
     data_dir: Option<PathBuf>,
@@ -80,6 +71,17 @@ pub struct DevArgs {
     /// cluster running.
     #[arg(long)]
     exit_with_stdin: bool,
+    /// Leave the process group of the parent, so that the data is removed even after a kill of
+    /// that whole group.
+    #[arg(long, requires = "exit_with_stdin")]
+    new_session: bool,
+    /// Take no options from KAFKA_* and CLUSTER_ID, which may be meant for the application under
+    /// test. The file of --resources can still refer to them.
+    #[arg(long)]
+    ignore_variables: bool,
+    /// Print a line WARNING=... before the addresses for options that are ignored.
+    #[arg(long)]
+    print_warnings: bool,
     #[command(flatten)]
     options: StartArgs,
 }
@@ -87,6 +89,9 @@ pub struct DevArgs {
 /// Runs the cluster until it is stopped, and returns the exit code.
 pub fn run(args: DevArgs) -> ExitCode {
     let _log = barnabas_logging::initialize(Stream::Stderr);
+    if args.new_session {
+        signals::leave_process_group();
+    }
     limits::raise_open_file_limit();
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
@@ -118,7 +123,7 @@ async fn run_cluster(mut args: DevArgs) -> Result<(), String> {
                 .map_err(|why| format!("the schema registry cannot listen on {address}: {why}"))?,
         );
     }
-    let cluster = open_cluster(&mut args).await?;
+    let cluster = open_cluster(&mut args, registry.as_ref()).await?;
     let result = tokio::select! {
         biased;
         () = signals.received() => Ok(()),
@@ -149,29 +154,41 @@ fn write_address_file(args: &DevArgs, addresses: &str) -> Result<(), String> {
     })
 }
 
-async fn open_cluster(args: &mut DevArgs) -> Result<Arc<Cluster>, String> {
-    if let Some(file) = args.resources.take() {
-        let option = ("declared.resources.file".to_owned(), file);
+async fn open_cluster(
+    args: &mut DevArgs,
+    registry: Option<&RegistryRelay>,
+) -> Result<Arc<Cluster>, String> {
+    let settings = args.settings.clone();
+    if let Some(file) = &settings.resources {
+        let option = ("declared.resources.file".to_owned(), file.clone());
         args.options.overrides.push(option);
     }
-    let ports = Ports::reserve(args.nodes, &args.host, args.port, args.registry.is_some()).await?;
+    args.options.ignores_variables = args.ignore_variables;
+    let ids = settings.broker_ids();
+    let ports = Ports::reserve(ids, &args.host, args.port, registry.is_some()).await?;
     let location = DataLocation::new(args.data_dir.as_deref())?;
     let options = NodeOptions {
         ports: &ports,
         location: &location,
     };
-    let first =
-        barnabas_settings::load_completed_config(&args.options, |all| options.complete(all))?;
-    let configs = options.configs(&first)?;
+    let mut given_options = BTreeMap::new();
+    let first = barnabas_settings::load_completed_config(&args.options, |all| {
+        given_options.extend(all.iter().map(|it| (it.name.clone(), it.value.clone())));
+        options.complete(all)
+    })?;
+    // An attaching test repeats these as they were written, with their placeholders.
+    given_options.extend(args.options.overrides.iter().cloned());
+    let configs = options.configs(&first.config)?;
     check_metrics_ports(&configs, &args.http)?;
-    let opened = Cluster::open(
-        ports,
-        location,
-        configs,
-        args.advertised_host.take(),
-        args.topics.clone(),
-    );
-    opened.map_err(|fault| fault.to_string())
+    let registry = registry.map(RegistryRelay::address).transpose();
+    let choices = Choices {
+        advertised_host: args.advertised_host.take(),
+        registry: registry.map_err(|why| format!("the schema registry has no address: {why}"))?,
+        leases: Leases::new(settings, args.exit_with_stdin),
+        given_options,
+        warnings: first.mistakes,
+    };
+    Cluster::open(ports, location, configs, choices).map_err(|fault| fault.to_string())
 }
 
 /// Starts the cluster, the control API and the schema registry, and publishes their addresses.
@@ -191,18 +208,17 @@ async fn serve(
             args.http
         );
     }
-    let servers = cluster.bootstrap_servers();
-    let url = control.url();
+    let mut addresses = address_lines(cluster, Some(&control.url()));
     let server = control.serve(cluster.clone());
     let _server = server.map_err(|why| format!("the control API cannot listen: {why}"))?;
-    let mut addresses = format!("BOOTSTRAP_SERVERS={servers}\nCONTROL_URL={url}\n");
     if let Some(registry) = registry {
-        let url = registry
-            .serve(cluster)
-            .map_err(|why| format!("the schema registry cannot listen: {why}"))?;
-        addresses += &format!("SCHEMA_REGISTRY_URL={url}\n");
+        let served = registry.serve(cluster);
+        served.map_err(|why| format!("the schema registry cannot listen: {why}"))?;
     }
     write_address_file(args, &addresses)?;
+    if args.print_warnings {
+        addresses.insert_str(0, &warning_lines(&cluster.warnings));
+    }
     // Writing fails if the reader has closed the pipe.
     let _ = io::stdout().write_all(addresses.as_bytes());
     std::future::pending().await

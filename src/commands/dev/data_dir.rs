@@ -12,6 +12,7 @@
 //! records too. The same holds if any other log directory lies in a place that a reset deletes.
 
 use std::io;
+use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -20,6 +21,7 @@ use serde::{Deserialize, Serialize};
 use thiserror::Error;
 use tokio::sync::{Semaphore, oneshot};
 
+use super::test_settings::FIRST_NODE_ID_DEFAULT;
 use barnabas_base::NodeId;
 use barnabas_base::logging::warn;
 use barnabas_log::layout::{META_PROPERTIES, PartitionDirName};
@@ -86,6 +88,9 @@ struct Stored {
     #[serde(default)]
     has_random_id: bool,
     brokers: usize,
+    /// The id of the first broker; `None` stands for the default.
+    #[serde(default)]
+    first_node_id: Option<i32>,
     resets: u32,
     /// The name of the directory if it is temporary. Only a directory that still has this name is
     /// removed as abandoned, so a `--data-dir` with a similar name or a copy is safe.
@@ -149,15 +154,17 @@ impl DataDir {
     pub(super) fn open(
         location: DataLocation,
         nodes: Vec<NodeId>,
-        brokers: usize,
+        broker_ids: Range<i32>,
         cluster_id: Option<&str>,
     ) -> Result<Self, Fault> {
+        let brokers = broker_ids.len();
         let lock = location.claim()?;
         let root = location.root.clone();
         let mut stored = read_state(&root)?.unwrap_or_else(|| Stored {
             cluster_id: cluster_id.map_or_else(|| random::random_uuid().to_string(), Into::into),
             has_random_id: cluster_id.is_none(),
             brokers,
+            first_node_id: Some(broker_ids.start),
             resets: 0,
             temporary_name: None,
         });
@@ -168,6 +175,11 @@ impl DataDir {
         };
         if stored.brokers != brokers {
             return other(format!("--nodes {}", stored.brokers), brokers.to_string());
+        }
+        let first_id = stored.first_node_id.unwrap_or(FIRST_NODE_ID_DEFAULT);
+        if first_id != broker_ids.start {
+            let given = broker_ids.start.to_string();
+            return other(format!("--first-node-id {first_id}"), given);
         }
         if let Some(given) = cluster_id.filter(|id| *id != stored.cluster_id) {
             return other(format!("the id {}", stored.cluster_id), given.to_owned());

@@ -2,19 +2,59 @@
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use std::time::Duration;
 
 use super::cluster::Cluster;
 use super::pending::Pending;
+use super::report::{limit_lines, quoted};
 use barnabas_api_faults::existing_partitions;
 use barnabas_api_faults::positions::{GroupMember, PartitionId};
 use barnabas_base::re2::TopicRegex;
 use barnabas_coordinator::group::requests::{
     DescribeConsumerGroups, DescribeGroups, DescribeShareGroups, DescribeStreamsGroups,
-    DescribedConsumerGroup, DescribedGroup, DescribedShareGroup,
+    DescribedConsumerGroup, DescribedGroup, DescribedShareGroup, GroupSummary,
 };
 use barnabas_metadata::image::MetadataImage;
+use barnabas_os::clock;
 use barnabas_protocol::messages::streams_describe;
 use barnabas_protocol::subscription::{self, Assignment, NamedPartitions};
+
+/// The state of a group that does not exist.
+pub(super) const DEAD: &str = "Dead";
+/// The most groups that a message lists.
+const LISTED_MAX: usize = 10;
+const LIST_TIME_MAX: Duration = Duration::from_secs(2);
+
+impl Cluster {
+    /// The groups whose coordinators run.
+    pub(super) async fn group_summaries(&self) -> Result<Vec<GroupSummary>, Pending> {
+        let mut groups = Vec::new();
+        for node in self.running_brokers() {
+            let found = node.on_broker(|broker| async move { Ok(broker.groups.summaries().await) });
+            groups.extend(found.await?.0);
+        }
+        Ok(groups)
+    }
+
+    /// The end of a message that names the existing groups. It is empty if `id` is one of them, or
+    /// if a coordinator may be missing.
+    pub(super) async fn hint_on_missing_group(&self, id: &str) -> String {
+        let groups = match clock::timeout(LIST_TIME_MAX, self.group_summaries()).await {
+            Ok(Ok(groups)) if self.all_brokers_run() => groups,
+            Ok(_) | Err(_) => return String::new(),
+        };
+        let names = BTreeSet::from_iter(groups.iter().map(|it| &*it.group));
+        if names.contains(id) {
+            return String::new();
+        }
+        if names.is_empty() {
+            return "; there is no group at all, and a consumer joins only while it polls"
+                .to_owned();
+        }
+        let listed = limit_lines(names.into_iter().map(quoted).collect(), LISTED_MAX);
+        format!("; the existing groups are {}", listed.join(", "))
+    }
+}
 
 pub(super) struct Group {
     id: Arc<str>,
@@ -32,7 +72,7 @@ impl Group {
     pub(super) async fn describe(cluster: &Cluster, id: &Arc<str>) -> Result<Self, Pending> {
         let mut group = Self {
             id: id.clone(),
-            state: "Dead".into(),
+            state: DEAD.into(),
             members: Vec::new(),
             subscribed: BTreeSet::new(),
         };

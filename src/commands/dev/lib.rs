@@ -2,6 +2,8 @@
 //! command reaches this layer.
 //!
 //! - `command`: the flags of the command, its start and its end.
+//! - `test_settings`: the flags that a test chooses.
+//! - `printed`: the lines with the addresses of the cluster.
 //! - `ports`: the ports of the nodes, which stay reserved while a node is down.
 //! - `options`: the options of each node.
 //! - `data_dir`: the directories of the nodes, and the proof that no normal node has used them.
@@ -18,9 +20,13 @@
 //! - `groups`: one description for groups of all types.
 //! - `progress`: the conditions that tests wait for.
 //! - `share_progress`: the same for share groups.
+//! - `leases`: the turns of tests, and what is deleted between them.
+//! - `attach`: fits the cluster to a test that attaches to it.
+//! - `report`: describes the cluster for a failed test.
 //! - `registry`: the address of the schema registry.
 //! - `control`: the HTTP API.
 
+mod attach;
 mod clear;
 mod cluster;
 mod command;
@@ -29,16 +35,20 @@ mod data_dir;
 mod expiry;
 mod groups;
 mod leaders;
+mod leases;
 mod node;
 mod open_writes;
 mod options;
 mod pending;
 mod ports;
+mod printed;
 mod progress;
 mod registry;
+mod report;
 mod services;
 mod settle;
 mod share_progress;
 mod store;
+mod test_settings;
 
 pub use self::command::{DevArgs, run};

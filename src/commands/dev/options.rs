@@ -19,18 +19,14 @@ use barnabas_config::origin::{Origin, Setting};
 /// The listener for clients. The nodes use others among each other.
 pub(super) const CLIENT_LISTENER: &str = "CLIENT";
 
-const FIRST_BROKER: NodeId = NodeId(1);
-const SEPARATE_CONTROLLER: NodeId = NodeId(0);
-
 /// The intervals that delay a rebalance, with their defaults here in milliseconds.
 const SHORT_INTERVALS: [(&str, u32); 2] = [("heartbeat", 200), ("assignment", 0)];
 
 /// The options that the user cannot set, each group with the advice for its error message.
-const FIXED_OPTIONS: [(&[&str], &str); 6] = [
+const FIXED_OPTIONS: [(&[&str], &str); 7] = [
+    (&["node.id", "broker.id"], "use --nodes and --first-node-id"),
     (
         &[
-            "node.id",
-            "broker.id",
             "process.roles",
             "controller.quorum.voters",
             "controller.quorum.bootstrap.servers",
@@ -92,7 +88,7 @@ impl NodeOptions<'_> {
             "{CLIENT_LISTENER}:PLAINTEXT,{},INTERNAL:PLAINTEXT,CONTROLLER:PLAINTEXT",
             given("listener.security.protocol.map")
         );
-        let mut fixed = self.of_node(FIRST_BROKER);
+        let mut fixed = self.of_node(self.ports.first_broker());
         fixed.push((
             "listener.security.protocol.map",
             protocols.replace(",,", ","),
@@ -125,15 +121,11 @@ impl NodeOptions<'_> {
         &self,
         first: &BrokerConfig,
     ) -> Result<BTreeMap<NodeId, BrokerConfig>, String> {
-        let mut configs = BTreeMap::from([(FIRST_BROKER, first.clone())]);
-        for id in self
-            .ports
-            .brokers
-            .keys()
-            .copied()
-            .chain([self.controller()])
-        {
-            if id != FIRST_BROKER {
+        let first_id = self.ports.first_broker();
+        let mut configs = BTreeMap::from([(first_id, first.clone())]);
+        let brokers = self.ports.brokers.keys().copied();
+        for id in brokers.chain([self.ports.controller_id()]) {
+            if id != first_id {
                 configs.insert(id, self.config_like(first, id)?);
             }
         }
@@ -152,28 +144,35 @@ impl NodeOptions<'_> {
         }
         let own = self.of_node(id).into_iter();
         given.extend(own.map(|(name, value)| (name.to_owned(), value)));
-        if let Some(http) = first.http.as_ref().filter(|_| id != SEPARATE_CONTROLLER) {
-            given.insert("http.address".to_owned(), metrics_address(http, id)?);
+        if let Some(http) = &first.http
+            && self.ports.brokers.contains_key(&id)
+        {
+            given.insert("http.address".to_owned(), self.metrics_address(http, id)?);
         }
         let parsed = BrokerConfig::from_properties(&Vec::from_iter(given));
         let (config, _) = parsed.map_err(|error| format!("node {id}: {error}"))?;
         Ok(BrokerConfig {
             bitnami_variables: first.bitnami_variables.clone(),
             system_properties: first.system_properties.clone(),
+            ignores_variables: first.ignores_variables,
             ..config
         })
     }
 
-    fn controller(&self) -> NodeId {
-        match self.ports.brokers.len() {
-            1 => FIRST_BROKER,
-            _ => SEPARATE_CONTROLLER,
+    /// Each broker serves its metrics on the port after that of the previous one.
+    fn metrics_address(&self, first: &HttpAddress, id: NodeId) -> Result<String, String> {
+        let mut address = first.clone();
+        if first.port != 0 {
+            let port = u16::try_from(i32::from(first.port) + id.0 - self.ports.first_broker().0);
+            address.port =
+                port.map_err(|_| format!("http.address leaves no port for node {id}"))?;
         }
+        Ok(address.to_string())
     }
 
     /// The options that differ between the nodes or tie them together, which the user cannot set.
     fn of_node(&self, id: NodeId) -> Vec<(&'static str, String)> {
-        let controller = self.controller();
+        let controller = self.ports.controller_id();
         let voter = self.ports.controller.address;
         let mut options = vec![
             ("node.id", id.to_string()),
@@ -294,14 +293,4 @@ pub(crate) fn check_metrics_ports(
         )),
         None => Ok(()),
     }
-}
-
-/// Each broker serves its metrics on the port after that of the previous one.
-fn metrics_address(first: &HttpAddress, id: NodeId) -> Result<String, String> {
-    let mut address = first.clone();
-    if first.port != 0 {
-        let port = u16::try_from(i32::from(first.port) + id.0 - FIRST_BROKER.0);
-        address.port = port.map_err(|_| format!("http.address leaves no port for node {id}"))?;
-    }
-    Ok(address.to_string())
 }

@@ -10,8 +10,9 @@ use serde::Serialize;
 use serde_json::json;
 
 use super::cluster::Cluster;
-use super::groups::Group;
+use super::groups::{DEAD, Group};
 use super::pending::Pending;
+use super::report::quoted;
 use super::services::LedPartition;
 use super::share_progress;
 use barnabas_api_faults::is_in_log;
@@ -45,9 +46,15 @@ pub(super) async fn check_stable(
     let checked = if is_reached {
         share_progress::check_started(cluster, id).await?;
         check_positions(cluster, id, &group).await
-    } else {
+    } else if state == DEAD {
+        let name = quoted(id);
         Err(Pending::new(format_args!(
-            "the group is {state} with {count} members"
+            "the group {name} does not exist"
+        )))
+    } else {
+        let name = quoted(id);
+        Err(Pending::new(format_args!(
+            "the group {name} is {state} with {count} members"
         )))
     };
     checked.map_err(|it| it.with("state", state).with("members", count))
@@ -174,6 +181,7 @@ impl Consumed {
                 lag,
             }));
         }
+        let name = quoted(&self.group);
         let lag: u64 = lags.iter().map(|it| it.lag).sum();
         let reason = match (commits.is_empty(), lag) {
             (false, 0) => return Ok(()),
@@ -187,8 +195,8 @@ impl Consumed {
             {
                 return Ok(());
             }
-            (false, _) => format!("the lag of the group is {lag}"),
-            (true, _) => "the group has committed no offset of these topics".to_owned(),
+            (false, _) => format!("the lag of the group {name} is {lag}"),
+            (true, _) => format!("the group {name} has committed no offset of these topics"),
         };
         Err(Pending::new(reason)
             .with("lag", lag)
@@ -216,7 +224,7 @@ impl Consumed {
 
 /// The committed offsets, without those of open transactions. Those of a share group are the
 /// offsets below which it has finished all records.
-async fn commits(
+pub(super) async fn commits(
     cluster: &Cluster,
     group: &Arc<str>,
     partitions: &[LedPartition],
@@ -337,7 +345,7 @@ async fn stable_end(leader: Arc<Partition>) -> Result<i64, Pending> {
 }
 
 /// Counts the readable records within `offsets`, and may stop once it has found `enough`.
-async fn count_records(
+pub(super) async fn count_records(
     leader: Arc<Partition>,
     offsets: Range<i64>,
     enough: u64,

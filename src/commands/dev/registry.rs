@@ -2,7 +2,9 @@
 //! through resets and the stop of any broker.
 
 use std::io;
+use std::net::IpAddr;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU16, Ordering};
 use std::time::Duration;
 
 use tokio::io::copy_bidirectional;
@@ -20,24 +22,50 @@ const BROKER_WAIT: Duration = Duration::from_secs(5);
 
 pub(crate) struct RegistryRelay(BoundSocket);
 
+/// Where clients reach the relay.
+pub(crate) struct RegistryAddress {
+    ip: IpAddr,
+    /// A container may publish the port under another number.
+    pub(super) port: AtomicU16,
+}
+
+impl Cluster {
+    /// The URL of the schema registry for clients, if there is one.
+    pub(super) fn registry_url(&self) -> Option<String> {
+        let RegistryAddress { ip, port } = self.registry.as_ref()?;
+        let host = if ip.is_unspecified() {
+            self.advertised.current().host
+        } else {
+            Some(ip.to_string())
+        };
+        let address = HttpAddress {
+            host: host.unwrap_or_else(|| "localhost".to_owned()),
+            port: port.load(Ordering::Relaxed),
+        };
+        let scheme = if self.has_registry_tls() {
+            "https"
+        } else {
+            "http"
+        };
+        Some(format!("{scheme}://{address}"))
+    }
+}
+
 impl RegistryRelay {
     pub(crate) async fn bind(address: &HttpAddress) -> io::Result<Self> {
         HttpServer::bind(address).await.map(Self)
     }
 
-    /// Opens the port until the process ends. Returns the URL for clients.
-    pub(crate) fn serve(self, cluster: &Arc<Cluster>) -> io::Result<String> {
+    pub(crate) fn address(&self) -> io::Result<RegistryAddress> {
         let bound = self.0.local_addr()?;
-        let host = if bound.ip().is_unspecified() {
-            "localhost".to_owned()
-        } else {
-            bound.ip().to_string()
-        };
-        let scheme = if cluster.has_registry_tls() {
-            "https"
-        } else {
-            "http"
-        };
+        Ok(RegistryAddress {
+            ip: bound.ip(),
+            port: bound.port().into(),
+        })
+    }
+
+    /// Opens the port until the process ends.
+    pub(crate) fn serve(self, cluster: &Arc<Cluster>) -> io::Result<()> {
         let listener = self.0.listen()?;
         let tasks = Tasks::new();
         let cluster = cluster.clone();
@@ -54,13 +82,7 @@ impl RegistryRelay {
                     }
                 }
             });
-        Ok(format!(
-            "{scheme}://{}",
-            HttpAddress {
-                host,
-                port: bound.port()
-            }
-        ))
+        Ok(())
     }
 }
 

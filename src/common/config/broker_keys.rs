@@ -58,6 +58,8 @@ node_keys! {
         bitnami_variables: super::OptionValues,
         /// The number of brokers of `barnabas dev`; `None` on a normal node.
         dev_brokers: Option<usize>,
+        /// Whether the `KAFKA_*` variables are meant for another program.
+        ignores_variables: bool,
         /// The properties of Java in the variable `KAFKA_OPTS` at the start.
         system_properties: RawOptions,
     };

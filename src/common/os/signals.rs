@@ -10,3 +10,9 @@ pub fn is_hangup_ignored() -> bool {
     let result = unsafe { libc::sigaction(libc::SIGHUP, std::ptr::null(), &raw mut action) };
     result == 0 && action.sa_sigaction == libc::SIG_IGN
 }
+
+/// Starts a new session, which signals to the parent's process group no longer reach.
+pub fn leave_process_group() {
+    // This fails only for the leader of a process group, which is not in that of its parent.
+    let _ = nix::unistd::setsid();
+}

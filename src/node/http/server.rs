@@ -119,8 +119,12 @@ impl HttpServer {
     }
 
     /// Opens the port, and serves these routes. Each request has its [`ClientConnection`].
-    pub fn serve(socket: BoundSocket, router: Router) -> io::Result<Self> {
-        Self::listen(socket, router, Settings::plain(true))
+    pub fn serve(socket: BoundSocket, router: Router, connections_max: usize) -> io::Result<Self> {
+        let settings = Settings {
+            connections_max,
+            ..Settings::plain(true)
+        };
+        Self::listen(socket, router, settings)
     }
 
     /// Opens the port of the schema registry or the console, with keep-alive and, given `tls`, the

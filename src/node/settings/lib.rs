@@ -11,7 +11,7 @@ mod loading;
 mod shortcuts;
 
 pub use self::loading::{
-    StartArgs, collect_settings, load_completed_config, load_config, load_file, parse_override,
-    parse_settings, replace_placeholders, variables,
+    LoadedConfig, StartArgs, collect_settings, load_completed_config, load_config, load_file,
+    parse_override, parse_settings, replace_placeholders, variables,
 };
 pub use self::shortcuts::Shortcuts;

@@ -40,6 +40,16 @@ pub struct StartArgs {
     /// http.address.
     #[arg(long, value_name = "ADDRESS")]
     pub metrics: Option<HttpAddress>,
+    /// Whether `KAFKA_*` and `CLUSTER_ID` are meant for another program, and so set nothing.
+    #[arg(skip)]
+    pub ignores_variables: bool,
+}
+
+/// The options of a node, and the mistakes among them with which it starts nevertheless.
+pub struct LoadedConfig {
+    pub config: BrokerConfig,
+    /// The logged messages about options that are ignored, because they are unknown or invalid.
+    pub mistakes: Vec<String>,
 }
 
 pub fn parse_override(text: &str) -> Result<(String, String), String> {
@@ -68,22 +78,22 @@ const METRICS_HINT: &str = "there is no JMX; KAFKA_HTTP_ADDRESS=:9404 serves met
 
 /// Reads and checks all options. Logs warnings about options that are unknown or probably mistaken.
 pub fn load_config(start: &StartArgs) -> Result<BrokerConfig, String> {
-    load_completed_config(start, |_| Ok(()))
+    Ok(load_completed_config(start, |_| Ok(()))?.config)
 }
 
 /// The same with the settings that `complete` adds to those of the user.
 pub fn load_completed_config(
     start: &StartArgs,
     complete: impl FnOnce(&mut Vec<Setting>) -> Result<(), String>,
-) -> Result<BrokerConfig, String> {
+) -> Result<LoadedConfig, String> {
     let mut settings = collect_settings(start)?;
     replace_placeholders(&mut settings)
         .map_err(|error| origin::explain_error(&error, &settings))?;
     ignore_urls_of_clients(&mut settings);
-    ignore_invalid_values(&mut settings);
+    let mut mistakes = ignore_invalid_values(&mut settings);
     complete(&mut settings)?;
     let (config, warnings) = parse_settings(start, &mut settings).map_err(|it| it.message)?;
-    log_unknown_options(&warnings.unknown, &settings);
+    mistakes.extend(log_unknown_options(&warnings.unknown, &settings));
     for name in &warnings.with_repetitions {
         warn!("{name} has a repeated item, which counts once");
     }
@@ -93,7 +103,7 @@ pub fn load_completed_config(
             names.join(", ")
         );
     }
-    Ok(config)
+    Ok(LoadedConfig { config, mistakes })
 }
 
 /// Parses settings whose placeholders are replaced. Ignored options are returned, not logged.
@@ -145,8 +155,11 @@ pub fn parse_settings(
     }
     config.check_foreign_options().map_err(explain)?;
     config.implied = implied;
-    config.system_properties = read_system_properties();
-    config.cluster_id_variable = std::env::var("CLUSTER_ID").ok();
+    config.ignores_variables = start.ignores_variables;
+    if !start.ignores_variables {
+        config.system_properties = read_system_properties();
+        config.cluster_id_variable = std::env::var("CLUSTER_ID").ok();
+    }
     for remark in origin::value_warnings(settings) {
         warn!("{remark}");
     }
@@ -168,11 +181,15 @@ fn ignore_urls_of_clients(settings: &mut Vec<Setting>) {
 }
 
 /// Removes and logs the invalid values that a node can start without. `barnabas check` skips this
-/// step, and so reports these values like all invalid ones.
-fn ignore_invalid_values(settings: &mut Vec<Setting>) {
+/// step, and so reports these values like all invalid ones. Returns the messages.
+fn ignore_invalid_values(settings: &mut Vec<Setting>) -> Vec<String> {
+    let mut messages = Vec::new();
     for mistake in invalid_values::remove_ignorable(settings) {
-        error!("an option is ignored: {mistake}");
+        let message = format!("an option is ignored: {mistake}");
+        error!("{message}");
+        messages.push(message);
     }
+    messages
 }
 
 /// Earlier releases ignored Bitnami's variables. So if a variable names a data directory that is
@@ -227,13 +244,17 @@ fn keep_default_directory(pairs: &mut Vec<(String, String)>) {
 }
 
 /// Logs an error for each misspelled option. The other unknown options share one warning, or one for
-/// each consequence if they belong to other set-ups.
-fn log_unknown_options(unknown: &[String], settings: &[Setting]) {
+/// each consequence if they belong to other set-ups. Returns the messages.
+fn log_unknown_options(unknown: &[String], settings: &[Setting]) -> Vec<String> {
+    let mut messages = Vec::new();
     let mut by_consequence: BTreeMap<Option<&str>, Vec<String>> = BTreeMap::new();
     for name in unknown {
         let described = origin::describe_unknown_option(name, settings);
         if spelling::meant_option(name).is_some() {
-            error!("a node has no option {described}: correct the name, or remove the option");
+            let message =
+                format!("a node has no option {described}: correct the name, or remove the option");
+            error!("{message}");
+            messages.push(message);
             continue;
         }
         let names = by_consequence.entry(foreign::consequence_of_ignoring(name));
@@ -241,11 +262,14 @@ fn log_unknown_options(unknown: &[String], settings: &[Setting]) {
     }
     for (consequence, names) in by_consequence {
         let names = names.join(", ");
-        match consequence {
-            Some(consequence) => warn!("ignoring {names}: {consequence}"),
-            None => warn!("unknown options, ignored: {names}"),
-        }
+        let message = match consequence {
+            Some(consequence) => format!("ignoring {names}: {consequence}"),
+            None => format!("unknown options, ignored: {names}"),
+        };
+        warn!("{message}");
+        messages.push(message);
     }
+    messages
 }
 
 /// Reads and checks the options of a properties file alone.
@@ -305,7 +329,8 @@ pub fn collect_settings(start: &StartArgs) -> Result<Vec<Setting>, String> {
         Some(path) => read_file(path)?,
         None => Vec::new(),
     };
-    for (name, value) in variables() {
+    let variables = (!start.ignores_variables).then(variables);
+    for (name, value) in variables.unwrap_or_default() {
         if name == system_properties::VARIABLE && system_properties::has_unused_words(&value) {
             info!(
                 "{name} has no effect, except for the properties of SASL: there is no Java virtual machine"

@@ -37,7 +37,7 @@ fn parse_directory(text: &str) -> Result<String, &'static str> {
 
 impl Shortcuts {
     pub fn load_config(&self, start: &StartArgs) -> Result<BrokerConfig, String> {
-        load_completed_config(start, |all| self.add_to(start, all))
+        Ok(load_completed_config(start, |all| self.add_to(start, all))?.config)
     }
 
     /// Warns that with a configuration file Kafka's defaults apply: all interfaces, and data in

@@ -1,8 +1,11 @@
 //! `barnabas dev` and its control API.
 
+mod failed_tests_get_a_report;
 mod faults_hit_what_they_match;
 mod leaders_move_on_request;
 mod running_clients_survive_a_reset;
+mod settings_fit_the_tests;
+mod tests_take_turns;
 mod the_clock_advances;
 mod the_console_producer_writes_once;
 mod tiered_topics_are_counted_and_reset;

@@ -13,7 +13,7 @@ use barnabas_metadata::names::colliding_metric_name;
 
 /// Returns the topics of the variable if it is set, and a message for each wrong entry.
 pub fn read(node: &BrokerConfig) -> Option<(Resources, Vec<String>)> {
-    let list = std::env::var_os(CREATE_TOPICS)?;
+    let list = std::env::var_os(CREATE_TOPICS).filter(|_| !node.ignores_variables)?;
     let separators = std::env::var(CREATE_TOPICS_SEPARATOR).unwrap_or_default();
     Some(parse(&list.to_string_lossy(), &separators, node))
 }

@@ -120,6 +120,16 @@ async fn delete(
     Ok(Json(describe(deleted.ok_or_else(|| no_fault(id))?)))
 }
 
+/// A line for each fault that is set.
+pub(super) fn report_lines(cluster: &Cluster) -> Vec<String> {
+    let line = |fault: Fault| {
+        let rule = serde_json::to_string(&fault.rule).unwrap_or_default();
+        format!("fault {}, hits {}: {rule}", fault.id, fault.hits)
+    };
+    let faults = cluster.requests.faults.list().into_iter();
+    faults.map(describe).map(line).collect()
+}
+
 fn no_fault(id: FaultId) -> ApiError {
     ApiError::not_found(format_args!("there is no fault {id}"))
 }

@@ -12,13 +12,17 @@
 //! - `sessions`: removes members from groups.
 //! - `wait`: waits for a condition.
 //! - `reset`: returns to the declared resources.
+//! - `leases`: gives tests their turns, and attaches test packages.
+//! - `report`: describes the cluster for a failed test.
 
 mod clock;
 mod error;
 mod faults;
 mod json;
 mod leaders;
+mod leases;
 mod nodes;
+mod report;
 mod requests;
 mod reset;
 mod route;

@@ -13,6 +13,7 @@
 use std::collections::BTreeSet;
 use std::num::NonZeroU16;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 use axum::extract::State;
 use axum::http::Method;
@@ -65,6 +66,7 @@ struct Stop {
 struct Advertised {
     host: Option<String>,
     ports: Option<Vec<NonZeroU16>>,
+    registry_port: Option<NonZeroU16>,
 }
 
 pub(super) fn describe(cluster: &Cluster) -> Json<Nodes> {
@@ -84,13 +86,14 @@ pub(super) fn describe(cluster: &Cluster) -> Json<Nodes> {
 
 /// Checks that a number is the id of a broker.
 pub(super) fn broker_id(cluster: &Cluster, id: i32) -> Result<NodeId, ApiError> {
-    let brokers = &cluster.ports.brokers;
-    if brokers.contains_key(&NodeId(id)) {
+    let ids = cluster.leases.own.broker_ids();
+    if ids.contains(&id) {
         Ok(NodeId(id))
     } else {
         Err(ApiError::not_found(format_args!(
-            "there is no node {id}; the ids are from 1 to {}",
-            brokers.len()
+            "there is no node {id}; the ids are from {} to {}",
+            ids.start,
+            ids.end - 1
         )))
     }
 }
@@ -131,9 +134,10 @@ async fn start(
 
 async fn advertise(
     State(cluster): State<Arc<Cluster>>,
-    Json(Advertised { host, ports }): Json<Advertised>,
+    Json(given): Json<Advertised>,
 ) -> Result<Json<Nodes>, ApiError> {
-    let host = host.as_deref().map(parse_host).transpose();
+    let ports = given.ports;
+    let host = given.host.as_deref().map(parse_host).transpose();
     let host = host.map_err(|why| ApiError::invalid(format_args!("host: {why}")))?;
     let brokers = cluster.ports.brokers.len();
     // Both the number of ports and the number of distinct ports must equal that of the brokers.
@@ -142,6 +146,12 @@ async fn advertise(
         let message =
             format!("ports must have one port for each of the {brokers} nodes, all different");
         return Err(ApiError::invalid(message));
+    }
+    if let Some(port) = given.registry_port {
+        let registry = cluster.registry.as_ref();
+        let registry =
+            registry.ok_or_else(|| ApiError::invalid("registry_port needs --registry"))?;
+        registry.port.store(port.get(), Ordering::Relaxed);
     }
     cluster.advertised.update(|addresses| {
         addresses.host = host.or_else(|| addresses.host.take());

@@ -15,7 +15,7 @@ use axum::routing::get;
 use super::error::ApiError;
 use super::json::refuse_fields;
 use super::route::Route;
-use super::{clock, faults, leaders, nodes, requests, reset, sessions, wait};
+use super::{clock, faults, leaders, leases, nodes, report, requests, reset, sessions, wait};
 use crate::cluster::Cluster;
 use barnabas_base::logging::{info, warn};
 use barnabas_config::listeners::HttpAddress;
@@ -26,6 +26,8 @@ use barnabas_web_console::{ConsolePort, PortSettings};
 const LOGGER: &str = "barnabas::console";
 
 const PREFIX: &str = "/test";
+/// At this limit, a new connection would replace that of a lease, so it leaves much room for others.
+const CONNECTIONS_MAX: usize = 4 * leases::LEASES_MAX;
 const OPENAPI: &str = include_str!("../../../../docs/reference/control-api.json");
 
 /// All routes.
@@ -40,6 +42,8 @@ fn routes() -> Vec<Route> {
     routes.extend(leaders::routes());
     routes.extend(sessions::routes());
     routes.extend(wait::routes());
+    routes.extend(leases::routes());
+    routes.extend(report::routes());
     routes
 }
 
@@ -116,7 +120,8 @@ impl ControlServer {
                 ApiError::new(StatusCode::METHOD_NOT_ALLOWED, "wrong_method", message)
             })
             .layer(from_fn_with_state(guard, refuse_pages));
-        HttpServer::serve(self.socket, router.with_state(cluster).merge(console))
+        let router = router.with_state(cluster).merge(console);
+        HttpServer::serve(self.socket, router, CONNECTIONS_MAX)
     }
 }
 

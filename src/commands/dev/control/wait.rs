@@ -22,8 +22,7 @@ use barnabas_os::clock;
 
 const TIMEOUT_MS_DEFAULT: u64 = 30_000;
 const TIMEOUT_MS_MAX: u64 = 600_000;
-/// The most waits at a time. It is half of the connections of the server, so that other calls still
-/// get a connection.
+/// The most waits at a time. Each repeats its check every few milliseconds.
 const WAITS_MAX: usize = 32;
 
 /// Has one permit for each wait that may run.
@@ -123,6 +122,7 @@ impl Condition {
     }
 
     async fn wait(self, cluster: &Cluster, limit: Duration) -> Result<(), ApiError> {
+        let group = self.group().map(str::to_owned);
         let reached = match self {
             Self::Consumed { group, topics } => {
                 let consumed = Consumed::new(group.into(), topics);
@@ -146,8 +146,21 @@ impl Condition {
             }
             Self::Hits { fault, count } => wait_for_hits(cluster, fault, count, limit).await?,
         };
+        let Err(mut pending) = reached else {
+            return Ok(());
+        };
+        if let Some(group) = group {
+            pending.reason += &cluster.hint_on_missing_group(&group).await;
+        }
         let waited = format!("the wait has ended after {} ms", limit.as_millis());
-        reached.map_err(|pending| ApiError::timeout(&waited, pending))
+        Err(ApiError::timeout(&waited, pending))
+    }
+
+    fn group(&self) -> Option<&str> {
+        match self {
+            Self::Consumed { group, .. } | Self::Stable { group, .. } => Some(group),
+            Self::Records { .. } | Self::Hits { .. } => None,
+        }
     }
 }
 

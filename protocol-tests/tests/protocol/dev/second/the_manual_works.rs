@@ -39,8 +39,14 @@ fn each_route_has_a_curl_line_and_all_lines_succeed() {
             format!("curl() {{ command curl --noproxy '*' -sS --fail-with-body \"$@\"; }}\n{line}");
         // The waits of the page are too short for a busy machine.
         let script = script.replace(":5000}", ":60000}");
+        // The next line ends the lease, so it must wait for it.
+        let script = script.replace(
+            ">lease &",
+            ">lease 2>&1 & until grep -s LEASE= lease; do sleep 0.05; done",
+        );
         let mut shell = Command::new("bash");
         shell.args(["-c", &script]).env("C", &cluster.url);
+        shell.current_dir(&cluster.temporary);
         run(line, &mut shell, b"", LIMIT).expect_success();
     }
     for path in cluster.get("/openapi.json")["paths"]

@@ -1,0 +1,195 @@
+//! `/leases` gives a test its turn, and attaches a test package to the cluster. `/addresses` only
+//! describes the cluster.
+//!
+//! The response to a lease stays open for as long as the lease. A test that is killed thereby ends
+//! its lease, and holds up no other.
+
+use std::convert::Infallible;
+use std::sync::Arc;
+use std::time::Duration;
+
+use axum::Extension;
+use axum::body::Body;
+use axum::extract::State;
+use axum::http::header::CONTENT_TYPE;
+use axum::http::{Method, StatusCode};
+use axum::response::{IntoResponse, Response};
+use clap::Parser;
+use futures_util::{StreamExt, stream};
+use serde::Deserialize;
+use serde_json::{Value, json};
+use tokio::sync::{Semaphore, SemaphorePermit};
+
+use super::error::ApiError;
+use super::json::Json;
+use super::reset::reset_cluster;
+use super::route::{Id, Route};
+use crate::cluster::Cluster;
+use crate::leases::{Lease, LeaseId, Turn, Use};
+use crate::printed::{address_lines, warning_lines};
+use crate::test_settings::{Reset, TestSettings};
+use barnabas_http::ClientConnection;
+use barnabas_os::clock;
+use barnabas_settings::parse_override;
+
+/// The most leases, including those that wait for their turn.
+pub(super) const LEASES_MAX: usize = 256;
+/// The longest wait for a turn. A test that asks for a second one would otherwise wait for ever.
+const TURN_WAIT: Duration = Duration::from_secs(600);
+
+static PLACES: Semaphore = Semaphore::const_new(LEASES_MAX);
+
+pub(super) fn routes() -> Vec<Route> {
+    vec![
+        Route::new(Method::GET, "/addresses", addresses),
+        Route::new(Method::POST, "/leases", take),
+        Route::new(Method::DELETE, "/leases/{id}", release),
+    ]
+}
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct LeaseBody {
+    #[serde(default)]
+    start: bool,
+    #[serde(default)]
+    test: bool,
+    within: Option<LeaseId>,
+    #[serde(default)]
+    arguments: Vec<String>,
+}
+
+/// The flags with which a package would have started its cluster.
+#[derive(Parser)]
+#[command(
+    no_binary_name = true,
+    disable_help_flag = true,
+    args_override_self = true
+)]
+struct Arguments {
+    #[command(flatten)]
+    settings: TestSettings,
+    #[arg(long = "override", value_name = "KEY=VALUE", value_parser = parse_override)]
+    overrides: Vec<(String, String)>,
+}
+
+async fn addresses(State(cluster): State<Arc<Cluster>>) -> String {
+    address_lines(&cluster, None)
+}
+
+async fn take(
+    State(cluster): State<Arc<Cluster>>,
+    Extension(client): Extension<ClientConnection>,
+    Json(body): Json<LeaseBody>,
+) -> Result<Response, ApiError> {
+    let new = parse_use(&cluster, body)?;
+    let Ok(place) = PLACES.try_acquire() else {
+        let message = format!("at most {LEASES_MAX} leases may be open: close unused clusters");
+        let status = StatusCode::TOO_MANY_REQUESTS;
+        return Err(ApiError::new(status, "too_many_leases", message));
+    };
+    let turn = wait_for_turn(&cluster, &new, &client).await?;
+    let settings = new.settings.clone();
+    let mut warnings = Vec::new();
+    if new.is_start {
+        warnings.clone_from(&cluster.warnings);
+    }
+
+    let lease = cluster.change(|cluster| open(cluster, new, turn)).await?;
+    let differing = cluster.partition_warnings(&settings);
+    warnings.extend(differing.unwrap_or_default());
+    let addresses = address_lines(&cluster, None);
+    let lines = format!(
+        "{}{addresses}LEASE={}\n",
+        warning_lines(&warnings),
+        lease.id
+    );
+    let parts = stream::iter([lines]).chain(stream::once(hold(lease, client, place)));
+    let body = Body::from_stream(parts.map(Ok::<_, Infallible>));
+    Ok(([(CONTENT_TYPE, "text/plain; charset=utf-8")], body).into_response())
+}
+
+async fn release(
+    State(cluster): State<Arc<Cluster>>,
+    Id(id): Id<LeaseId>,
+) -> Result<Json<Value>, ApiError> {
+    if cluster.leases.end(id) {
+        Ok(Json(json!({"id": id})))
+    } else {
+        Err(ApiError::not_found(format_args!("there is no lease {id}")))
+    }
+}
+
+/// Refuses settings that only a new start of the cluster could meet.
+fn parse_use(cluster: &Cluster, body: LeaseBody) -> Result<Use, ApiError> {
+    if !body.start && !body.test {
+        return Err(ApiError::invalid("start or test must be true"));
+    }
+    let arguments = Arguments::try_parse_from(body.arguments).map_err(|error| {
+        let text = error.to_string();
+        let first_paragraph = text.split("\n\n").next().unwrap_or_default();
+        ApiError::invalid(first_paragraph.trim_start_matches("error: "))
+    })?;
+    let missing = cluster.missing_flags(&arguments.settings, &arguments.overrides);
+    if !missing.is_empty() {
+        let flags = missing.join(" ");
+        let message = format!(
+            "the test asks for other settings than the attached cluster has: start `barnabas dev` \
+             with {flags}"
+        );
+        return Err(ApiError::conflict("other_settings", message));
+    }
+    Ok(Use {
+        is_start: body.start,
+        is_test: body.test,
+        within: body.within,
+        settings: arguments.settings,
+    })
+}
+
+async fn wait_for_turn(
+    cluster: &Cluster,
+    new: &Use,
+    client: &ClientConnection,
+) -> Result<Option<Turn>, ApiError> {
+    tokio::select! {
+        biased;
+        turn = cluster.leases.wait_for_turn(new) => Ok(turn),
+        () = client.closed() => {
+            Err(ApiError::invalid("a test has closed its connection before its turn"))
+        }
+        () = clock::sleep(TURN_WAIT) => {
+            let seconds = TURN_WAIT.as_secs();
+            let message = format!(
+                "other tests have used the cluster for {seconds} s; a test cannot have two turns, \
+                 or two attached clusters"
+            );
+            Err(ApiError::conflict("timeout", message))
+        }
+    }
+}
+
+/// Opens a lease, and prepares the cluster for it. This must run as a change of the cluster, so
+/// that no other lease begins during the reset.
+async fn open(cluster: Arc<Cluster>, new: Use, turn: Option<Turn>) -> Result<Lease, ApiError> {
+    let (lease, reset) = cluster.leases.open(new, turn);
+    reset_cluster(&cluster, reset, Vec::new()).await?;
+    if reset != Reset::None {
+        cluster.leases.note_reset();
+    }
+    Ok(lease)
+}
+
+/// Returns the empty rest of the response when the lease has ended.
+async fn hold(
+    mut lease: Lease,
+    client: ClientConnection,
+    _place: SemaphorePermit<'static>,
+) -> String {
+    tokio::select! {
+        biased;
+        () = lease.ended() => {}
+        () = client.closed() => {}
+    }
+    String::new()
+}

@@ -1,0 +1,333 @@
+//! Decides when the tests that share a cluster may run, and what is deleted between them. The tests
+//! may belong to several processes, so no test package could decide that by itself.
+//!
+//! A lease is one use of the cluster. It stands for a test's turn, for the start of a cluster by a
+//! package that attaches to this one instead, or for both. What a test has left is deleted when the
+//! next lease begins. So nothing is deleted before the first test, and an application can write as
+//! it starts.
+//!
+//! | a lease begins | deleted |
+//! |---|---|
+//! | during a test, or no test has ended since the last reset | nothing |
+//! | in place of a start, and the cluster has no other user | everything |
+//! | otherwise | the records, except those of kept topics |
+//!
+//! A test with a cluster of its own may run further tests on it. Their leases are *within* that of
+//! the test: they take turns among themselves, and the enclosing test does not count as running.
+//!
+//! The `--reset` of the cluster, and of each lease that shares it, is an upper limit.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use parking_lot::Mutex;
+use tokio::sync::{OwnedMutexGuard, oneshot};
+
+use super::test_settings::{Reset, TestSettings};
+use barnabas_admin::declared::resources::Topic;
+
+pub(super) type LeaseId = u64;
+
+/// The right of one test to use the cluster.
+pub(super) type Turn = OwnedMutexGuard<()>;
+
+/// What a lease is for.
+pub(super) struct Use {
+    /// Whether a package would have started a new cluster.
+    pub(super) is_start: bool,
+    pub(super) is_test: bool,
+    /// The lease with which the package has attached, if any.
+    pub(super) within: Option<LeaseId>,
+    pub(super) settings: TestSettings,
+}
+
+pub(crate) struct Leases {
+    /// The settings with which the cluster was started.
+    pub(super) own: TestSettings,
+    /// Whether the cluster ends with its parent, which is therefore one of its users.
+    has_parent: bool,
+    turn: Arc<tokio::sync::Mutex<()>>,
+    state: Mutex<State>,
+}
+
+#[derive(Default)]
+struct State {
+    last_id: LeaseId,
+    open: BTreeMap<LeaseId, OpenLease>,
+    /// Whether a test, or the only user, has ended since the last reset.
+    has_leftovers: bool,
+}
+
+struct OpenLease {
+    of: Use,
+    _turn: Option<Turn>,
+    /// The turn of the tests within this one.
+    inner_turn: Arc<tokio::sync::Mutex<()>>,
+    /// Wakes the holder when it is dropped.
+    _ended: oneshot::Sender<()>,
+}
+
+/// An open lease, which ends when this value is dropped.
+pub(super) struct Lease {
+    pub(super) id: LeaseId,
+    leases: Arc<Leases>,
+    ended: oneshot::Receiver<()>,
+}
+
+impl Leases {
+    pub(crate) fn new(own: TestSettings, has_parent: bool) -> Arc<Self> {
+        Arc::new(Self {
+            own,
+            has_parent,
+            turn: Arc::default(),
+            state: Mutex::default(),
+        })
+    }
+
+    /// Waits for the end of the running test, and of those that have waited longer. Tests that
+    /// share a cluster without resets need no turn.
+    pub(super) async fn wait_for_turn(&self, new: &Use) -> Option<Turn> {
+        Some(self.turn_for(new)?.lock_owned().await)
+    }
+
+    /// Opens a lease, and returns what must be deleted before it is used. [`Self::note_reset`]
+    /// must follow that deletion, before the next lease is opened.
+    pub(super) fn open(self: &Arc<Self>, new: Use, turn: Option<Turn>) -> (Lease, Reset) {
+        let mut state = self.state.lock();
+        let reset = self.reset_before(&state, &new);
+        let (sender, ended) = oneshot::channel();
+        state.last_id += 1;
+        let id = state.last_id;
+        let open = OpenLease {
+            of: new,
+            _turn: turn,
+            inner_turn: Arc::default(),
+            _ended: sender,
+        };
+        state.open.insert(id, open);
+        let leases = self.clone();
+        (Lease { id, leases, ended }, reset)
+    }
+
+    pub(super) fn note_reset(&self) {
+        self.state.lock().has_leftovers = false;
+    }
+
+    /// Returns whether the lease was open.
+    pub(super) fn end(&self, id: LeaseId) -> bool {
+        let mut state = self.state.lock();
+        let Some(ended) = state.open.remove(&id) else {
+            return false;
+        };
+        state.has_leftovers |= ended.of.is_test || !self.has_users(&state);
+        true
+    }
+
+    /// The topics that keep their records.
+    pub(super) fn kept_topics(&self) -> BTreeSet<String> {
+        let state = self.state.lock();
+        let all = self.all_settings(&state);
+        all.flat_map(|it| it.kept_topics.clone()).collect()
+    }
+
+    /// The topics that the open leases need.
+    pub(super) fn topics(&self) -> Vec<Arc<Topic>> {
+        let state = self.state.lock();
+        let settings = state.open.values().map(|it| &it.of.settings);
+        settings.flat_map(|it| it.topics.clone()).collect()
+    }
+
+    fn turn_for(&self, new: &Use) -> Option<Arc<tokio::sync::Mutex<()>>> {
+        let state = self.state.lock();
+        let may_overlap = !new.is_start && self.shared_limit(&state, new) == Reset::None;
+        if !new.is_test || may_overlap {
+            return None;
+        }
+        match new.within.and_then(|id| state.open.get(&id)) {
+            Some(enclosing) if enclosing.of.is_test => Some(enclosing.inner_turn.clone()),
+            Some(_) | None => Some(self.turn.clone()),
+        }
+    }
+
+    fn reset_before(&self, state: &State, new: &Use) -> Reset {
+        let mut others = state.open.iter().filter(|(id, _)| Some(**id) != new.within);
+        if !state.has_leftovers || others.any(|(_, it)| it.of.is_test) {
+            return Reset::None;
+        }
+        if new.is_start && !self.has_users(state) {
+            // A new cluster would have nothing of earlier tests, whatever this user chooses for
+            // the time between its own.
+            if self.own.kept_topics.is_empty() {
+                return self.own.reset;
+            }
+            return self.own.reset.min(Reset::Records);
+        }
+        self.shared_limit(state, new).min(Reset::Records)
+    }
+
+    /// The most that all users allow to be deleted.
+    fn shared_limit(&self, state: &State, new: &Use) -> Reset {
+        let limits = self.all_settings(state).map(|it| it.reset);
+        limits.fold(new.settings.reset, Reset::min)
+    }
+
+    fn has_users(&self, state: &State) -> bool {
+        self.has_parent || !state.open.is_empty()
+    }
+
+    fn all_settings<'a>(&'a self, state: &'a State) -> impl Iterator<Item = &'a TestSettings> {
+        let of_leases = state.open.values().map(|it| &it.of.settings);
+        of_leases.chain([&self.own])
+    }
+}
+
+impl Lease {
+    /// Waits until [`Leases::end`] is called for this lease.
+    pub(super) async fn ended(&mut self) {
+        let _ = (&mut self.ended).await;
+    }
+}
+
+impl Drop for Lease {
+    fn drop(&mut self) {
+        self.leases.end(self.id);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use futures_util::FutureExt;
+
+    use super::*;
+
+    fn with_reset(reset: Reset) -> TestSettings {
+        TestSettings {
+            reset,
+            ..TestSettings::default()
+        }
+    }
+
+    fn test() -> Use {
+        Use {
+            is_start: false,
+            is_test: true,
+            within: None,
+            settings: TestSettings::default(),
+        }
+    }
+
+    fn start(reset: Reset) -> Use {
+        Use {
+            is_start: true,
+            is_test: false,
+            within: None,
+            settings: with_reset(reset),
+        }
+    }
+
+    fn test_with_own_cluster() -> Use {
+        Use {
+            is_start: true,
+            ..test()
+        }
+    }
+
+    fn container(settings: TestSettings) -> Arc<Leases> {
+        Leases::new(settings, false)
+    }
+
+    #[track_caller]
+    fn begin(leases: &Arc<Leases>, new: Use, expected: Reset) -> Lease {
+        let turn = leases.wait_for_turn(&new).now_or_never();
+        let (lease, reset) = leases.open(new, turn.expect("no other test has the turn"));
+        assert_eq!(reset, expected);
+        if reset != Reset::None {
+            leases.note_reset();
+        }
+        lease
+    }
+
+    #[test]
+    fn the_records_are_reset_before_each_test_but_the_first() {
+        let leases = Leases::new(TestSettings::default(), true);
+        let first = begin(&leases, test(), Reset::None);
+        assert!(leases.wait_for_turn(&test()).now_or_never().is_none());
+        drop(first);
+        begin(&leases, test(), Reset::Records);
+        // The application of the parent would not survive more.
+        begin(&leases, test_with_own_cluster(), Reset::Records);
+    }
+
+    #[test]
+    fn each_run_of_an_attached_application_begins_with_an_empty_cluster() {
+        let leases = container(TestSettings::default());
+        for reset in [Reset::None, Reset::All] {
+            let _application = begin(&leases, start(Reset::All), reset);
+            begin(&leases, test(), Reset::None);
+            begin(&leases, test(), Reset::Records);
+            begin(&leases, test_with_own_cluster(), Reset::Records);
+        }
+        begin(&leases, test_with_own_cluster(), Reset::All);
+    }
+
+    #[test]
+    fn what_a_second_application_writes_as_it_starts_reaches_its_first_test() {
+        let leases = container(TestSettings::default());
+        let first = begin(&leases, start(Reset::All), Reset::None);
+        begin(&leases, test(), Reset::None);
+        let _second = begin(&leases, start(Reset::All), Reset::Records);
+        drop(first);
+        begin(&leases, test(), Reset::None);
+    }
+
+    #[test]
+    fn tests_within_a_test_take_turns_among_themselves() {
+        let leases = container(TestSettings::default());
+        let enclosing = begin(&leases, test_with_own_cluster(), Reset::None);
+        let inner = || Use {
+            within: Some(enclosing.id),
+            ..test()
+        };
+        let first = begin(&leases, inner(), Reset::None);
+        assert!(leases.wait_for_turn(&inner()).now_or_never().is_none());
+        drop(first);
+        begin(&leases, inner(), Reset::Records);
+        assert!(leases.wait_for_turn(&test()).now_or_never().is_none());
+    }
+
+    #[test]
+    fn a_start_deletes_nothing_under_a_running_test() {
+        let leases = container(TestSettings::default());
+        let without_resets = begin(&leases, start(Reset::None), Reset::None);
+        let _running = begin(&leases, test(), Reset::None);
+        begin(&leases, test(), Reset::None);
+        drop(without_resets);
+        begin(&leases, start(Reset::All), Reset::None);
+    }
+
+    #[test]
+    fn a_user_without_resets_still_begins_with_an_empty_cluster() {
+        let leases = container(TestSettings::default());
+        begin(&leases, test(), Reset::None);
+        let _application = begin(&leases, start(Reset::None), Reset::All);
+        begin(&leases, test(), Reset::None);
+        begin(&leases, test(), Reset::None);
+    }
+
+    #[test]
+    fn the_flags_of_the_cluster_limit_every_reset() {
+        let keeping = TestSettings {
+            kept_topics: vec!["countries".to_owned()],
+            ..TestSettings::default()
+        };
+        for (settings, expected) in [
+            (with_reset(Reset::None), Reset::None),
+            (with_reset(Reset::Records), Reset::Records),
+            (keeping, Reset::Records),
+        ] {
+            let leases = container(settings);
+            begin(&leases, test_with_own_cluster(), Reset::None);
+            begin(&leases, test_with_own_cluster(), expected);
+        }
+    }
+}
