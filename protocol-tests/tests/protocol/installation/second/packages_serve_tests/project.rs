@@ -63,20 +63,20 @@ impl Project {
         assert!(output.contains(summary), "{output}");
     }
 
+    /// Returns all that a script with failing tests has printed.
+    #[track_caller]
+    pub(super) fn run_failing(&self, script: &str) -> String {
+        let output = run(script, &mut self.shell(script), b"", LIMIT);
+        assert!(!output.status.success(), "{script}\n{}", output.all_text());
+        output.all_text()
+    }
+
     /// `command` runs the test that `$CASE` names.
     #[track_caller]
     pub(super) fn check_failure_and_kill(&self, command: &str) {
-        let failed = run(
-            command,
-            self.shell(command).env("CASE", "failure"),
-            b"",
-            LIMIT,
-        );
-        let text = failed.all_text();
-        assert!(
-            !failed.status.success() && text.contains("Kafka Server started"),
-            "{text}"
-        );
+        let text = self.run_failing(&format!("export CASE=failure; {command}"));
+        assert!(text.contains("Kafka Server started"), "{text}");
+        assert!(text.contains("Report of Barnabas"), "{text}");
 
         let runner = RunningProgram::start(
             command,
