@@ -1,115 +1,122 @@
 package barnabas.junit;
 
-import static java.nio.charset.StandardCharsets.UTF_8;
-import static java.util.stream.Collectors.joining;
-
-import java.io.IOException;
-import java.io.InputStream;
-import java.io.UncheckedIOException;
-import java.net.HttpURLConnection;
-import java.net.Proxy;
-import java.net.URI;
 import java.time.Duration;
-import java.util.Arrays;
 import java.util.List;
-import java.util.concurrent.CompletableFuture;
-import java.util.concurrent.Executor;
-import java.util.concurrent.Semaphore;
-import java.util.concurrent.TimeUnit;
 import java.util.regex.Pattern;
 
-/** A running Kafka cluster on free ports. A call that fails, or a wait of over 30 s, throws IllegalStateException. */
-public final class Barnabas {
-    private static final int START_TIMEOUT_S = 120;
-    private static final Executor OWN_THREAD = task -> {
-        Thread thread = new Thread(task, "barnabas");
-        thread.setDaemon(true);
-        thread.start();
-    };
+/**
+ * A running Kafka cluster. It needs neither JUnit nor Spring.
+ *
+ * <p>A call that fails, or a wait of over 30 s, throws IllegalStateException.
+ */
+public final class Barnabas implements AutoCloseable {
+    private final Addresses addresses;
+    private final ControlApi api;
+    /** Null unless this object has started the cluster. */
+    private final DevProcess process;
+    /** Null unless this object has attached to the cluster of BARNABAS_CONTROL_URL. */
+    private final Lease lease;
 
-    /** Held by the test that uses a shared cluster. */
-    final Semaphore turn = new Semaphore(1, true);
-    private final Process process;
-    private final StringBuffer log = new StringBuffer();
-    private final CompletableFuture<Void> endOfLog;
-    private final List<String> addresses;
+    Barnabas(Addresses addresses, DevProcess process, Lease lease) {
+        this.addresses = addresses;
+        this.api = new ControlApi(addresses.controlUrl());
+        this.process = process;
+        this.lease = lease;
+    }
 
-    Barnabas(BarnabasTest settings) {
-        var builder = new ProcessBuilder("dev", "--port=0", "--http=127.0.0.1:0", "--registry=127.0.0.1:0",
-            "--exit-with-stdin", "--nodes=" + settings.nodes());
-        if (!settings.resources().isEmpty()) {
-            builder.command().add("--resources=" + settings.resources());
-        }
-        Arrays.stream(settings.topics()).forEach(it -> builder.command().add("--topic=" + it));
-        Arrays.stream(settings.options()).forEach(it -> builder.command().add("--override=" + it));
-        // These variables are meant for the application under test.
-        builder.environment().keySet().removeIf(it -> it.startsWith("KAFKA_") || it.equals("CLUSTER_ID"));
-        try {
-            process = Binary.start(builder);
-        } catch (IOException cause) {
-            throw new UncheckedIOException(cause);
-        }
-        var logLines = process.errorReader(UTF_8).lines();
-        endOfLog = CompletableFuture.runAsync(() -> logLines.forEach(it -> log.append(it).append('\n')), OWN_THREAD);
-        var printed = process.inputReader(UTF_8).lines().limit(3).map(it -> it.substring(it.indexOf('=') + 1));
-        addresses = CompletableFuture.supplyAsync(printed::toList, OWN_THREAD)
-            .completeOnTimeout(List.of(), START_TIMEOUT_S, TimeUnit.SECONDS).join();
-        if (addresses.size() < 3) {
-            close();
-            throw new IllegalStateException("Barnabas did not start:\n" + log);
-        }
+    /** Returns the default settings of a new cluster. */
+    public static BarnabasBuilder builder() {
+        return new BarnabasBuilder();
+    }
+
+    /** Returns the controls of a running cluster. Neither this call nor {@link #close} changes the cluster. */
+    public static Barnabas connect(String controlUrl) {
+        var api = new ControlApi(controlUrl);
+        var lines = Announcement.parse(api.query("GET", "/addresses"));
+        return new Barnabas(lines.addresses(api.url()), null, null);
     }
 
     public String bootstrapServers() {
-        return addresses.get(0);
+        return addresses.bootstrapServers();
     }
 
     public String controlUrl() {
-        return addresses.get(1);
+        return addresses.controlUrl();
     }
 
+    /** Empty if the cluster has no schema registry. */
     public String schemaRegistryUrl() {
-        return addresses.get(2);
+        return addresses.schemaRegistryUrl();
     }
 
-    /** The log of the brokers so far. */
+    /** The log of the brokers so far. It is empty unless this object has started the cluster. */
     public String log() {
-        return log.toString();
+        return process == null ? "" : process.log();
     }
 
-    /** Removes records, lag, open transactions and faults. Running clients survive this. */
+    /** Describes the topics, groups, refused requests and faults, or says why there is no report. It never throws. */
+    public String report() {
+        try {
+            return api.query("GET", "/report");
+        } catch (IllegalStateException failure) {
+            return "Barnabas has no report: " + failure.getMessage();
+        }
+    }
+
+    /**
+     * Waits until no other test uses the cluster, and resets the records unless this is its first test. With
+     * {@link Reset#NONE} it does neither. The next test waits until the returned turn has ended.
+     */
+    public TestTurn beginTest() {
+        Lease turn = Lease.acquire(api, Lease.Kind.TEST, List.of());
+        return new TestTurn(this, log().length(), turn);
+    }
+
+    /** Runs a test between {@link #beginTest} and {@link TestTurn#end}. */
+    public <E extends Throwable> void runTest(TestBody<E> body) throws E {
+        TestTurn turn = beginTest();
+        boolean hasFailed = true;
+        try {
+            body.run();
+            hasFailed = false;
+        } finally {
+            turn.end(hasFailed);
+        }
+    }
+
+    /** Removes records, lag, open transactions and faults. Running clients and the kept topics survive this. */
     public void resetRecords() {
-        post("/reset", "{'mode': 'records'}");
+        api.post("/reset", "{'mode': 'records'}");
     }
 
     /** Removes everything that the start did not create. Clients must be created again. */
     public void reset() {
-        post("/reset", "{}");
+        api.post("/reset", "{}");
     }
 
     /** Waits until the next record will reach the group. */
     public void waitForStable(String group) {
-        post("/wait", "{'for': 'stable', 'group': %s}", group);
+        api.post("/wait", "{'for': 'stable', 'group': %s}", group);
     }
 
     /** The same with exactly so many members. */
     public void waitForStable(String group, int members) {
-        post("/wait", "{'for': 'stable', 'group': %s, 'members': %s}", group, members);
+        api.post("/wait", "{'for': 'stable', 'group': %s, 'members': %s}", group, members);
     }
 
     /** Waits until the group has committed all records of the topics. */
     public void waitForConsumed(String group, String... topics) {
-        post("/wait", "{'for': 'consumed', 'group': %s, 'topics': %s}", group, topics);
+        api.post("/wait", "{'for': 'consumed', 'group': %s, 'topics': %s}", group, topics);
     }
 
     /** Waits until the topic has at least so many committed records. */
     public void waitForRecords(String topic, long count) {
-        post("/wait", "{'for': 'records', 'topic': %s, 'count': %s}", topic, count);
+        api.post("/wait", "{'for': 'records', 'topic': %s, 'count': %s}", topic, count);
     }
 
     /** Waits until a fault has affected so many requests. */
     public void waitForHits(long fault, long count) {
-        post("/wait", "{'for': 'hits', 'fault': %s, 'count': %s}", fault, count);
+        api.post("/wait", "{'for': 'hits', 'fault': %s, 'count': %s}", fault, count);
     }
 
     /** Injects a fault such as {@code {"match": {"api": "Produce"}, "disconnect": "after"}}, and returns its id. */
@@ -127,71 +134,56 @@ public final class Barnabas {
         return call("GET", "/requests?" + query, "");
     }
 
-    /** Stops a broker in the mode "orderly", "crash" or "freeze". The first broker has the id 1. */
+    /** Stops a broker in the mode "orderly", "crash" or "freeze". By default, the first broker has the id 1. */
     public void stopNode(int node, String mode) {
-        post("/nodes/" + node + "/stop", "{'mode': %s}", mode);
+        api.post("/nodes/" + node + "/stop", "{'mode': %s}", mode);
     }
 
     /** Starts a stopped broker, and waits until it is in sync. */
     public void startNode(int node) {
-        post("/nodes/" + node + "/start", "{}");
+        api.post("/nodes/" + node + "/start", "{}");
     }
 
     public void moveLeader(String topic, int partition, int node) {
-        post("/leaders", "{'topic': %s, 'partition': %s, 'node': %s}", topic, partition, node);
+        api.post("/leaders", "{'topic': %s, 'partition': %s, 'node': %s}", topic, partition, node);
     }
 
     /** Ages all stored data, and runs retention, compaction and expiry. */
     public void advanceClock(Duration by) {
-        post("/clock", "{'advance_ms': %s}", by.toMillis());
+        api.post("/clock", "{'advance_ms': %s}", by.toMillis());
     }
 
     /** Removes the members with a client id from the group, or all members for null. */
     public void endSession(String group, String clientId) {
-        post("/sessions/end", "{'group': %s, 'client': %s}", group, clientId);
+        api.post("/sessions/end", "{'group': %s, 'client': %s}", group, clientId);
     }
 
     /** Sends any call of the control API, and returns the JSON of the response. Only POST has a body. */
     public String call(String method, String path, String json) {
-        try {
-            var connection = (HttpURLConnection) URI.create(controlUrl() + path).toURL().openConnection(Proxy.NO_PROXY);
-            connection.setRequestMethod(method);
-            connection.setRequestProperty("Content-Type", "application/json");
-            connection.setRequestProperty("Connection", "close");
-            if (method.equals("POST")) {
-                connection.setDoOutput(true);
-                connection.getOutputStream().write(json.getBytes(UTF_8));
-            }
-            boolean hasFailed = connection.getResponseCode() >= 400;
-            try (InputStream body = hasFailed ? connection.getErrorStream() : connection.getInputStream()) {
-                String text = new String(body.readAllBytes(), UTF_8).strip();
-                if (hasFailed) {
-                    throw new IllegalStateException(method + " " + path + ": " + text);
-                }
-                return text;
-            }
-        } catch (IOException cause) {
-            throw new IllegalStateException(method + " " + path + ": " + cause, cause);
+        return api.call(method, path, json);
+    }
+
+    /** Ends the cluster if this object has started it. Any other cluster keeps running. A second call does nothing. */
+    @Override
+    public void close() {
+        if (process != null) {
+            process.stop();
+        }
+        if (lease != null) {
+            lease.release();
         }
     }
 
-    void close() {
-        // Unlike Process.destroy, this leaves the log open.
-        process.toHandle().destroy();
-        endOfLog.join();
+    /** Prints the log from a position on, and the report. One write keeps them together among parallel tests. */
+    void printLogAndReport(int logStart) {
+        String report = report();
+        String log = log().substring(logStart);
+        System.err.println(log.isEmpty() ? report : "Log of Barnabas:\n" + log + "\n" + report);
     }
 
-    private void post(String path, String format, Object... values) {
-        call("POST", path, format.replace('\'', '"').formatted(Arrays.stream(values).map(Barnabas::toJson).toArray()));
-    }
-
-    private static String toJson(Object value) {
-        if (value instanceof String[] texts) {
-            return Arrays.stream(texts).map(Barnabas::toJson).collect(joining(",", "[", "]"));
-        }
-        if (value instanceof String text) {
-            return text.chars().mapToObj("\\u%04x"::formatted).collect(joining("", "\"", "\""));
-        }
-        return String.valueOf(value);
+    /** The code of a test. */
+    @FunctionalInterface
+    public interface TestBody<E extends Throwable> {
+        void run() throws E;
     }
 }

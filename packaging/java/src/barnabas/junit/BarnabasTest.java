@@ -11,15 +11,18 @@ import org.junit.jupiter.api.extension.ExtendWith;
  * Gives each test a new Kafka cluster, as a parameter of the type {@link Barnabas}.
  *
  * <p>Tests share the cluster of a Spring application, of a constructor or of a {@code @BeforeAll} method. They then run
- * one at a time, and the records are reset before each.
+ * one at a time, and the records are reset between them.
  */
 @Target(ElementType.TYPE)
 @Retention(RetentionPolicy.RUNTIME)
 @Inherited
-@ExtendWith(BarnabasExtension.class)
+@ExtendWith(AnnotationExtension.class)
 public @interface BarnabasTest {
     /** The number of brokers. */
     int nodes() default 1;
+
+    /** The id of the first broker. */
+    int firstNodeId() default 1;
 
     /** Each is {@code name} or {@code name:partitions}. */
     String[] topics() default {};
@@ -29,4 +32,10 @@ public @interface BarnabasTest {
 
     /** Options of the brokers, each as {@code name=value}. */
     String[] options() default {};
+
+    /** What is reset between tests that share the cluster. */
+    Reset reset() default Reset.RECORDS;
+
+    /** Topics that keep their records when the others are reset. */
+    String[] keepTopics() default {};
 }

@@ -1,0 +1,75 @@
+package barnabas.junit;
+
+import static java.nio.charset.StandardCharsets.UTF_8;
+
+import java.io.BufferedReader;
+import java.io.IOException;
+import java.io.InputStreamReader;
+import java.net.HttpURLConnection;
+import java.time.Duration;
+import java.util.List;
+import java.util.Set;
+import java.util.concurrent.ConcurrentHashMap;
+
+/** A claim on a running cluster. It lasts until it is released, or until its connection closes with this process. */
+final class Lease {
+    enum Kind {
+        /** Takes the place of a start. */
+        START,
+        /** One test's turn, for which it may have to wait without a limit. */
+        TEST,
+        /** Takes the place of a test's own cluster. */
+        START_AND_TEST,
+    }
+
+    /** The garbage collector would close the connection of a lease that is no longer referenced. */
+    private static final Set<Lease> OPEN = ConcurrentHashMap.newKeySet();
+
+    private final ControlApi api;
+    private final HttpURLConnection connection;
+    private final String id;
+    private final Addresses addresses;
+
+    private Lease(ControlApi api, HttpURLConnection connection) throws IOException {
+        var body = new BufferedReader(new InputStreamReader(connection.getInputStream(), UTF_8));
+        var announcement = Announcement.read(body, "LEASE");
+        announcement.printWarnings();
+        this.api = api;
+        this.connection = connection;
+        this.id = announcement.required("LEASE");
+        this.addresses = announcement.addresses(api.url());
+    }
+
+    static Lease acquire(ControlApi api, Kind kind, List<String> arguments) {
+        boolean isStart = kind != Kind.TEST;
+        boolean isTest = kind != Kind.START;
+        String[] words = arguments.toArray(String[]::new);
+        String request = ControlApi.json("{'start': %s, 'test': %s, 'arguments': %s}", isStart, isTest, words);
+        Duration timeout = isTest ? ControlApi.NO_TIMEOUT : DevProcess.START_TIMEOUT;
+        try {
+            var lease = new Lease(api, api.open("POST", "/leases", request, timeout));
+            OPEN.add(lease);
+            return lease;
+        } catch (IOException cause) {
+            throw api.failure("POST", "/leases", cause);
+        }
+    }
+
+    Addresses addresses() {
+        return addresses;
+    }
+
+    /** A second call does nothing. */
+    void release() {
+        if (!OPEN.remove(this)) {
+            return;
+        }
+        try {
+            api.query("DELETE", "/leases/" + id);
+        } catch (IllegalStateException ignored) {
+            // The cluster may be gone. If it is not, closing the connection releases the lease too.
+        } finally {
+            connection.disconnect();
+        }
+    }
+}
