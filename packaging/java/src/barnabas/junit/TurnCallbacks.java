@@ -1,6 +1,8 @@
 package barnabas.junit;
 
 import java.util.Optional;
+import java.util.Set;
+import java.util.concurrent.ConcurrentHashMap;
 import org.junit.jupiter.api.extension.AfterAllCallback;
 import org.junit.jupiter.api.extension.AfterEachCallback;
 import org.junit.jupiter.api.extension.AfterTestExecutionCallback;
@@ -17,10 +19,13 @@ import org.opentest4j.TestAbortedException;
 abstract class TurnCallbacks
     implements BeforeEachCallback, AfterTestExecutionCallback, AfterEachCallback, AfterAllCallback, TestWatcher {
 
+    /** The ids of tests whose report is printed. A test's store is already closed when {@link #testFailed} is called. */
+    private final Set<String> explainedTests = ConcurrentHashMap.newKeySet();
+
     /** Returns the cluster that a test shares with others. */
     abstract Optional<Barnabas> sharedCluster(ExtensionContext test);
 
-    /** Returns the cluster of a class whose set-up has failed, and starts none. */
+    /** Returns the cluster of a class, and starts none. */
     abstract Optional<Barnabas> runningCluster(ExtensionContext container);
 
     @Override
@@ -43,6 +48,9 @@ abstract class TurnCallbacks
     public void afterEach(ExtensionContext test) {
         if (store(test).remove(TestTurn.class) instanceof TestTurn turn) {
             turn.end(hasFailed(test));
+            if (hasFailed(test)) {
+                explainedTests.add(test.getUniqueId());
+            }
         }
     }
 
@@ -54,10 +62,10 @@ abstract class TurnCallbacks
         }
     }
 
-    /** No other callback runs if the test's instance cannot be created, as when a Spring application does not start. */
+    /** Explains a failure outside of a turn, as in a constructor or in the start of a Spring application. */
     @Override
     public void testFailed(ExtensionContext test, Throwable cause) {
-        if (test.getTestInstance().isEmpty()) {
+        if (!explainedTests.remove(test.getUniqueId())) {
             test.getParent().flatMap(this::runningCluster).ifPresent(it -> it.printLogAndReport(0));
         }
     }
