@@ -1,0 +1,52 @@
+// Reaches a cluster that another process has started.
+"use strict";
+
+const { Refusal, fetchAddresses, takeLease } = require("./control");
+
+/**
+ * Takes the place of `launch` if BARNABAS_CONTROL_URL is set. With `test`, it also waits for a test's turn.
+ * @param {string} url
+ * @param {string[]} words
+ * @param {{ test?: boolean, signal?: AbortSignal }} options
+ * @returns {Promise<import("./cluster").Backend>}
+ */
+async function attach(url, words, { test = false, signal } = {}) {
+  const controlUrl = withoutTrailingSlash(url);
+  try {
+    const { variables, release } = await takeLease(controlUrl, { start: true, test, arguments: words }, signal);
+    const enclosingTurn = test ? { resets: !words.includes("--reset=none") } : undefined;
+    return { controlUrl, variables, readLog: () => "", close: release, enclosingTurn };
+  } catch (cause) {
+    if (signal?.aborted) throw cause;
+    const problem = cause instanceof Refusal ? "which refuses these tests" : "where no cluster answers";
+    throw new Error(`BARNABAS_CONTROL_URL is ${url}, ${problem}: ${describe(cause)}`, { cause });
+  }
+}
+
+/**
+ * @param {string} url
+ * @returns {Promise<import("./cluster").Backend>}
+ */
+async function connect(url) {
+  const controlUrl = withoutTrailingSlash(url);
+  const variables = await fetchAddresses(controlUrl).catch((cause) => {
+    throw new Error(`No cluster answers at ${url}: ${describe(cause)}`, { cause });
+  });
+  if (!variables.BOOTSTRAP_SERVERS) throw new Error(`${url} is not the control URL of a cluster`);
+  return { controlUrl, variables, readLog: () => "", close: async () => {} };
+}
+
+/** @param {string} url */
+function withoutTrailingSlash(url) {
+  return url.replace(/\/+$/, "");
+}
+
+/**
+ * The error of a name with several addresses, such as localhost, has only a code.
+ * @param {any} error
+ */
+function describe(error) {
+  return error.message || error.code;
+}
+
+module.exports = { attach, connect };
