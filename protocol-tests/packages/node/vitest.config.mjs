@@ -1,0 +1,1 @@
+export default { test: { globalSetup: process.env.GLOBAL_SETUP } };
