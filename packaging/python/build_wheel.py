@@ -19,7 +19,7 @@ name = f"{project['name']}-{version}"
 record = f"{name}.dist-info/RECORD"
 metadata = {
     "METADATA": [
-        "Metadata-Version: 2.4",
+        "Metadata-Version: 2.1",
         f"Name: {project['name']}",
         f"Version: {version}",
         f"Summary: {project['description']}",
