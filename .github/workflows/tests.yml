@@ -3,11 +3,12 @@ name: Tests
 on:
   push:
     branches: ['**']
-    tags: ['**']
   pull_request:
   schedule:
     - cron: '17 2 * * 0'
   workflow_dispatch:
+  # packages.yml calls this workflow for a tag.
+  workflow_call:
 
 permissions:
   contents: read
@@ -74,5 +75,7 @@ jobs:
           echo "$(brew --prefix openssl@3)/bin" >>"$GITHUB_PATH"
       - run: cargo build --locked
       - run: scripts/smoke-test target/debug/barnabas
+      - name: Build the packages with the bash and the tools of macOS
+        run: /bin/bash scripts/package --binary target/debug/barnabas --only tarball,wheel,npm,jar
       - name: Test the portable system calls
         run: 'cargo test --locked --package barnabas-os system::'
