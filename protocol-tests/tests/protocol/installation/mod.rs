@@ -1,4 +1,4 @@
-//! The packages, the example for Kubernetes, and the version of a build.
+//! The packages, the release, the example for Kubernetes, and the version of a build.
 
 use std::path::PathBuf;
 
@@ -10,8 +10,15 @@ fn source(path: &str) -> PathBuf {
 }
 
 mod second {
+    mod a_tag_gives_a_release;
     mod kubernetes_example_forms_a_cluster;
+    mod packages_have_binaries_and_licences;
     mod packages_keep_the_data;
     mod packages_serve_tests;
+    mod packaging_directory;
     mod version_names_the_commit;
+
+    mod release {
+        mod the_dockerfile_builds;
+    }
 }
