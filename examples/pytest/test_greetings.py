@@ -1,10 +1,13 @@
 from confluent_kafka import Consumer, Producer
 
 
-def test_a_greeting_arrives(barnabas):
+def test_a_greeting_survives_an_error(barnabas):
+    barnabas.add_fault(match={"api": "Produce"}, count=1, error="NOT_ENOUGH_REPLICAS")
     kafka = {"bootstrap.servers": barnabas.bootstrap_servers}
-    with Producer(kafka) as producer:
-        producer.produce("greetings", "hello")
-    with Consumer({**kafka, "group.id": "readers", "auto.offset.reset": "earliest"}) as consumer:
-        consumer.subscribe(["greetings"])
-        assert consumer.poll(30).value() == b"hello"
+    producer = Producer(kafka)
+    producer.produce("greetings", "hello")
+    producer.flush()
+    consumer = Consumer({**kafka, "group.id": "readers", "auto.offset.reset": "earliest"})
+    consumer.subscribe(["greetings"])
+    assert consumer.poll(30).value() == b"hello"
+    consumer.close()

@@ -1,20 +1,30 @@
-"""The fixtures `barnabas` and `shared_barnabas`. The report of a failed test has the log of its cluster."""
+"""The fixtures `barnabas` and `shared_barnabas`. A failed test gets the log and the report of its cluster."""
 
 from __future__ import annotations
 
+import threading
 from collections.abc import Generator, Iterator
-from typing import Any
+from typing import Any, NamedTuple
 
 import pytest
 
-from . import Barnabas
+from ._cluster import Barnabas, BarnabasForOneTest
 
-# The cluster of a test, and the length of its log before that test.
-_CLUSTER = pytest.StashKey[tuple[Barnabas, int]]()
+
+class _Use(NamedTuple):
+    cluster: Barnabas
+    log_start: int = 0
+    """The length of the cluster's log before the test."""
+
+
+_USE = pytest.StashKey[_Use]()
+_TIMER = pytest.StashKey[threading.Timer]()
+# How long before pytest-timeout ends the process the report is fetched.
+_TIMEOUT_MARGIN_S = 1
 
 
 def pytest_configure(config: pytest.Config) -> None:
-    config.addinivalue_line("markers", "barnabas(nodes, topics, resources, options): the cluster of a test")
+    config.addinivalue_line("markers", "barnabas(nodes, topics, ...): the arguments of `Barnabas` for one test")
 
 
 @pytest.fixture(scope="session")
@@ -25,7 +35,7 @@ def barnabas_settings() -> dict[str, Any]:
 
 @pytest.fixture(scope="session")
 def shared_barnabas(barnabas_settings: dict[str, Any]) -> Iterator[Barnabas]:
-    """A cluster for an application that outlives a test. Its records are reset before each test that uses it."""
+    """A cluster for an application that outlives a test. Its records are reset between the tests that use it."""
     with Barnabas(**barnabas_settings) as cluster:
         yield cluster
 
@@ -38,27 +48,53 @@ def barnabas(request: pytest.FixtureRequest, barnabas_settings: dict[str, Any]) 
         yield request.getfixturevalue("shared_barnabas")
         return
     arguments, settings = (marker.args, marker.kwargs) if marker else ((), {})
-    with Barnabas(*arguments, **{**barnabas_settings, **settings}) as cluster:
-        request.node.stash[_CLUSTER] = (cluster, 0)
+    with BarnabasForOneTest(*arguments, **{**barnabas_settings, **settings}) as cluster:
+        request.node.stash[_USE] = _Use(cluster)
         yield cluster
 
 
 @pytest.fixture(autouse=True)
-def _reset_shared_barnabas(request: pytest.FixtureRequest) -> None:
+def _turn_on_shared_barnabas(request: pytest.FixtureRequest) -> Iterator[None]:
     if "shared_barnabas" not in request.fixturenames:
+        yield
         return
     if request.node.get_closest_marker("barnabas"):
         pytest.fail("a marker cannot change the shared cluster: override the fixture barnabas_settings", pytrace=False)
     cluster = request.getfixturevalue("shared_barnabas")
-    request.node.stash[_CLUSTER] = (cluster, len(cluster.log))
-    cluster.reset_records()
+    request.node.stash[_USE] = _Use(cluster, len(cluster.log))
+    with cluster.turn():
+        yield
 
 
 @pytest.hookimpl(hookwrapper=True)
 def pytest_runtest_makereport(item: pytest.Item) -> Generator[None, Any, None]:
     report = (yield).get_result()
-    # The fixture of an application may fail before the reset.
-    shared = getattr(item, "funcargs", {}).get("shared_barnabas")
-    cluster, start = item.stash.get(_CLUSTER, (shared, 0))
-    if report.failed and cluster:
-        report.sections.append(("Log of Barnabas", cluster.log[start:]))
+    if report.failed and (use := _use_of(item)):
+        report.sections.extend(use.cluster._explanation(use.log_start).items())
+
+
+@pytest.hookimpl(optionalhook=True, tryfirst=True)
+def pytest_timeout_set_timer(item: pytest.Item, settings: Any) -> None:
+    """With its method "thread", pytest-timeout prints the captured output and ends the process without any hook."""
+
+    def explain() -> None:
+        if use := _use_of(item):
+            use.cluster._print_explanation(use.log_start)
+
+    if settings.method == "thread":
+        timer = threading.Timer(max(settings.timeout - _TIMEOUT_MARGIN_S, settings.timeout / 2), explain)
+        timer.daemon = True
+        timer.start()
+        item.stash[_TIMER] = timer
+
+
+@pytest.hookimpl(optionalhook=True, tryfirst=True)
+def pytest_timeout_cancel_timer(item: pytest.Item) -> None:
+    if timer := item.stash.get(_TIMER, None):
+        timer.cancel()
+
+
+def _use_of(item: pytest.Item) -> _Use | None:
+    # The fixture of an application may fail before the turn of the test.
+    shared = (getattr(item, "funcargs", None) or {}).get("shared_barnabas")
+    return item.stash.get(_USE, _Use(shared) if shared else None)

@@ -1,12 +1,14 @@
 """The fixtures and the controls that the examples do not use."""
 
+import asyncio
 import time
 import urllib.request
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
-from barnabas import Barnabas, BarnabasError
-from confluent_kafka import Producer
+from aiokafka import AIOKafkaConsumer
+from barnabas import Barnabas, BarnabasError, BarnabasWarning
+from confluent_kafka import Consumer, Producer
 
 
 @pytest.mark.barnabas(nodes=2, topics=["t:2"], options={"schema.compatibility.level": "full"})
@@ -34,6 +36,64 @@ def test_controls_need_a_binary(monkeypatch):
     monkeypatch.setattr("platform.machine", lambda: "riscv64")
     with pytest.raises(BarnabasError, match="no binary for linux-riscv64. Run `cargo install"):
         Barnabas()
+
+
+def test_controls_number_nodes_from_0_and_keep_the_variables(tmp_path, monkeypatch):
+    monkeypatch.setenv("KAFKA_PASSWORD", "secret")
+    resources = tmp_path / "resources.yaml"
+    resources.write_text("users: {ann: {password_env: KAFKA_PASSWORD}}")
+    with Barnabas(first_node_id=0, resources=resources) as cluster:
+        producer = Producer({"bootstrap.servers": cluster.bootstrap_servers})
+        assert list(producer.list_topics(timeout=30).brokers) == [0]
+
+
+@pytest.mark.barnabas(topics=["t"])
+def test_controls_wait_in_a_thread_beside_an_event_loop(barnabas):
+    async def join_and_wait():
+        async with AIOKafkaConsumer("t", bootstrap_servers=barnabas.bootstrap_servers, group_id="g"):
+            await asyncio.to_thread(barnabas.wait_for_stable, "g")
+
+    asyncio.run(join_and_wait())
+
+
+def test_controls_name_the_variable_that_leads_nowhere(monkeypatch):
+    with Barnabas() as ended:
+        monkeypatch.setenv("BARNABAS_CONTROL_URL", ended.control_url.removesuffix("/test"))
+        with pytest.raises(BarnabasError, match="BARNABAS_CONTROL_URL=http.*/test/openapi.json"):
+            Barnabas()
+    monkeypatch.setenv("BARNABAS_CONTROL_URL", "127.0.0.1:1")
+    with pytest.raises(BarnabasError, match="is no control URL, such as"):
+        Barnabas()
+
+
+@pytest.mark.filterwarnings("error")
+def test_controls_end_a_cluster_whose_warning_is_an_error(tmp_path, monkeypatch):
+    monkeypatch.setenv("TMPDIR", str(tmp_path))
+    with pytest.raises(BarnabasWarning, match="colour"):
+        Barnabas(options={"colour": "red"})
+    assert list(tmp_path.iterdir()) == []
+
+
+@pytest.mark.barnabas(options={"auto.create.topic.enable": "false"})
+def test_misspelled_option(barnabas):
+    assert barnabas.bootstrap_servers
+
+
+def test_missed_record(barnabas):
+    kafka = {"bootstrap.servers": barnabas.bootstrap_servers}
+    with Producer(kafka) as producer:
+        producer.produce("greetings", "too early")
+    with Consumer({**kafka, "group.id": "readers"}) as consumer:
+        consumer.subscribe(["greetings"])
+        while not consumer.assignment():
+            consumer.poll(0.1)
+        barnabas.wait_for_stable("readers")
+        assert consumer.poll(0)
+
+
+@pytest.mark.timeout(3, func_only=True)
+def test_timeout(barnabas):
+    time.sleep(600)
 
 
 def test_failure(barnabas):

@@ -4,6 +4,7 @@ use std::fs;
 
 use protocol_tests::skip_unless_barnabas;
 
+use super::container::DevContainer;
 use super::project::Project;
 use crate::installation::source;
 
@@ -39,10 +40,77 @@ fn the_wheel_serves_pytest() {
         &format!(
             "{PYTEST} test_{{greetings,orders,package}}.py -k 'greetings or orders or controls'"
         ),
-        " 6 passed",
+        " 10 passed",
     );
     project.check_failure_and_kill(&format!("{PYTEST} test_package.py -k test_$CASE"));
     check_python_application(&project, 4);
+}
+
+#[test]
+fn pytest_resets_between_tests_as_the_settings_say() {
+    skip_unless_barnabas!();
+    let project = project();
+    project.expect(&format!("{PYTEST} test_sharing.py"), " 4 passed");
+    project.expect(&format!("RESET=none {PYTEST} test_sharing.py"), " 4 passed");
+}
+
+#[test]
+fn pytest_explains_failures_timeouts_and_unknown_options() {
+    skip_unless_barnabas!();
+    let project = project();
+    let text = project.run_failing(&format!("{PYTEST} test_package.py -k missed_record"));
+    let explanation = r#"
+Topics:
+  greetings: 1 record in 1 partition
+Groups:
+  "readers": Empty with 0 members
+    greetings-0: started at offset 1 and skipped 1 record, no commit, lag 0 records
+  A consumer skips earlier records unless"#;
+    assert!(text.contains(explanation), "{text}");
+    assert!(!text.contains("Refused requests"), "{text}");
+
+    for method in ["signal", "thread"] {
+        let selection = format!("test_package.py -k test_timeout --timeout-method {method}");
+        let text = project.run_failing(&format!("{PYTEST} {selection}"));
+        assert!(text.contains("Report of Barnabas"), "{text}");
+    }
+    project.expect(
+        &format!("{PYTEST} test_package.py -k misspelled"),
+        "BarnabasWarning: a node has no option auto.create.topic.enable",
+    );
+}
+
+#[test]
+fn the_wheel_puts_the_command_in_the_path() {
+    skip_unless_barnabas!();
+    let project = project();
+    let command = "PATH=$PWD/site/bin PYTHONPATH=site barnabas --version";
+    project.expect(command, "barnabas 0.");
+    let text = project.run_failing(&format!("rm -r site/barnabas/bin; {command}"));
+    assert!(text.contains("has no binary"), "{text}");
+}
+
+#[test]
+fn python_tests_attach_to_a_container() {
+    let Some(container) = DevContainer::start() else {
+        return;
+    };
+    let project = project();
+    let pytest = format!("{}; {PYTEST}", container.variables());
+    // The second run must find nothing of the first.
+    for _ in 0..2 {
+        project.expect(
+            &format!("{pytest} test_{{sharing,greetings}}.py"),
+            " 5 passed",
+        );
+    }
+    let text = project.run_failing(&format!("{pytest} test_package.py -k missed_record"));
+    assert!(text.contains("started at offset 1 and skipped 1"), "{text}");
+    let text = project.run_failing(&format!("{pytest} test_orders.py"));
+    assert!(
+        text.contains("start `barnabas dev` with --nodes=3"),
+        "{text}"
+    );
 }
 
 mod release_alone {
