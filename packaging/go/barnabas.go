@@ -1,152 +1,181 @@
-// Package barnabas runs a Kafka cluster for tests. It needs the program barnabas in the PATH.
+// Package barnabas runs a Kafka cluster for tests. It needs the program barnabas in the PATH, or the control URL of a
+// running cluster in the variable BARNABAS_CONTROL_URL.
 package barnabas
 
 import (
-	"errors"
+	"encoding/json"
 	"fmt"
-	"io"
-	"math"
 	"os"
-	"os/exec"
-	"slices"
 	"strings"
 	"sync"
 	"testing"
 	"time"
 )
 
-const startTimeout = 2 * time.Minute
+// timeoutMargin is how long before the end of `go test -timeout` the report is fetched.
+const timeoutMargin = time.Second
 
-// Settings describe a cluster. The zero value is one empty broker.
-type Settings struct {
-	Nodes int
-	// Topics are "name" or "name:partitions".
-	Topics []string
-	// Resources is a YAML file with topics, users and schemas.
-	Resources string
-	// Options are those of the brokers.
-	Options map[string]string
-}
+// openServers keeps each server reachable until Close. The garbage collector would otherwise close its pipe or its
+// connection, and thereby end the cluster or the lease.
+var openServers sync.Map
 
-// Server is a running cluster on free ports. It ends with Close, or with this process.
+// Server is a running cluster. One that this package has started ends with Close, or with this process.
 type Server struct {
 	// BootstrapServers has the Brokers, separated by commas.
-	BootstrapServers  string
-	Brokers           []string
+	BootstrapServers string
+	Brokers          []string
+	// SchemaRegistryURL is empty if an attached cluster has no schema registry.
 	SchemaRegistryURL string
 	ControlURL        string
 
-	process *exec.Cmd
-	input   io.Closer
-	log     *os.File
-	turn    sync.Mutex
+	process *process
+	lease   *lease
 }
 
-// Start starts a cluster that ends with the test. A failed test gets the log of the brokers.
+// Start starts a cluster that ends with the test. A failed test gets the log of the brokers and the report.
 func Start(t testing.TB, settings Settings) *Cluster {
 	t.Helper()
-	server, err := NewServer(settings)
+	server, err := open(settings, true)
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(server.Close)
-	return server.attach(t, 0)
+	return server.forTest(t, 0)
 }
 
-// NewServer starts a cluster for an application that outlives a test, as in TestMain. Each test calls Use.
+// NewServer starts a cluster on free ports for an application that outlives a test, as in TestMain. Each test calls
+// Use. If BARNABAS_CONTROL_URL is set, both this function and Start attach to the cluster at that URL instead.
 func NewServer(settings Settings) (*Server, error) {
-	log, err := os.CreateTemp("", "barnabas-log-")
-	if err != nil {
-		return nil, err
+	return open(settings, false)
+}
+
+// Connect controls a running cluster, and changes nothing in it.
+func Connect(controlURL string) (*Server, error) {
+	server := &Server{ControlURL: strings.TrimRight(controlURL, "/")}
+	text, err := fetch(client, "GET", server.ControlURL, "/addresses", "")
+	if err == nil {
+		err = server.setAddresses(readLines(strings.NewReader(text), "SCHEMA_REGISTRY_URL"))
 	}
-	// Without a name, the file does not outlast a kill.
-	os.Remove(log.Name())
-	server := &Server{process: settings.command(), log: log}
-	if err := server.start(); err != nil {
-		log.Close()
-		return nil, err
+	if err != nil {
+		return nil, fmt.Errorf("cannot attach to %s: %w", controlURL, err)
 	}
 	return server, nil
 }
 
-// Use waits until no other test uses the cluster, and resets its records. A parallel test calls t.Parallel first.
+// Use waits until no other test uses the cluster, and resets the records of earlier tests. A parallel test calls
+// t.Parallel first.
 func (s *Server) Use(t testing.TB) *Cluster {
 	t.Helper()
-	s.turn.Lock()
-	t.Cleanup(s.turn.Unlock)
-	cluster := s.attach(t, len(s.Log()))
-	cluster.ResetRecords()
-	return cluster
-}
-
-// Log returns the log of the brokers so far, until Close.
-func (s *Server) Log() string {
-	text, _ := io.ReadAll(io.NewSectionReader(s.log, 0, math.MaxInt64))
-	return string(text)
-}
-
-// Close ends the cluster, and removes its data.
-func (s *Server) Close() {
-	s.input.Close()
-	s.process.Wait()
-	s.log.Close()
-}
-
-func (s *Server) attach(t testing.TB, logStart int) *Cluster {
-	t.Cleanup(func() {
-		if log := s.Log(); t.Failed() && len(log) > logStart {
-			t.Logf("Log of Barnabas:\n%s", log[logStart:])
-		}
-	})
-	return &Cluster{Server: s, WaitTimeout: 30 * time.Second, t: t}
-}
-
-func (s *Server) start() (err error) {
-	if errors.Is(s.process.Err, exec.ErrNotFound) {
-		return fmt.Errorf("%w: take it from the tarball or run `cargo install --locked --path .` in a clone of "+
-			"Barnabas, and put it in the PATH or its path in BARNABAS_BINARY; on Windows, use WSL", s.process.Err)
+	purpose := object{"test": true}
+	if s.lease != nil {
+		purpose["within"] = json.Number(s.lease.id)
 	}
-	s.process.Stderr = s.log
-	if s.input, err = s.process.StdinPipe(); err != nil {
-		return err
-	}
-	output, err := s.process.StdoutPipe()
+	turn, err := takeLease(s.ControlURL, purpose)
 	if err != nil {
-		return err
+		t.Fatal(err)
 	}
-	if err := s.process.Start(); err != nil {
-		return err
+	t.Cleanup(turn.release)
+	return s.forTest(t, len(s.Log()))
+}
+
+// Log returns the log of the brokers so far, until Close. It is empty unless this package has started them.
+func (s *Server) Log() string {
+	if s.process == nil {
+		return ""
 	}
-	defer time.AfterFunc(startTimeout, func() { s.input.Close() }).Stop()
-	const format = "BOOTSTRAP_SERVERS=%s\nCONTROL_URL=%s\nSCHEMA_REGISTRY_URL=%s\n"
-	if _, err := fmt.Fscanf(output, format, &s.BootstrapServers, &s.ControlURL, &s.SchemaRegistryURL); err != nil {
-		s.input.Close()
-		s.process.Wait()
-		return fmt.Errorf("Barnabas did not start:\n%s", s.Log())
+	return s.process.readLog()
+}
+
+// Report describes the topics, the groups, the refused requests and the faults.
+func (s *Server) Report() (string, error) {
+	return fetch(cleanUpClient, "GET", s.ControlURL, "/report", "")
+}
+
+// Close ends the cluster, and removes its data. A cluster that this package has not started keeps running.
+func (s *Server) Close() {
+	if _, wasOpen := openServers.LoadAndDelete(s); !wasOpen {
+		return
+	}
+	if s.process != nil {
+		s.process.stop()
+	} else {
+		s.lease.release()
+	}
+}
+
+func open(settings Settings, isForOneTest bool) (*Server, error) {
+	server := &Server{}
+	var lines printed
+	var err error
+	if url := os.Getenv("BARNABAS_CONTROL_URL"); url != "" {
+		server.ControlURL = strings.TrimRight(url, "/")
+		purpose := object{"start": true, "test": isForOneTest, "arguments": settings.arguments()}
+		if server.lease, err = takeLease(server.ControlURL, purpose); err != nil {
+			return nil, fmt.Errorf("cannot attach to BARNABAS_CONTROL_URL=%s: %w", url, err)
+		}
+		lines = server.lease.printed
+	} else {
+		if server.process, err = startProcess(settings.arguments()); err != nil {
+			return nil, err
+		}
+		lines = server.process.printed
+		server.ControlURL = lines.values["CONTROL_URL"]
+	}
+	openServers.Store(server, true)
+	if err := server.setAddresses(lines); err != nil {
+		server.Close()
+		return nil, err
+	}
+	// The log of a test is hidden if the test passes.
+	for _, warning := range lines.warnings {
+		fmt.Fprintln(os.Stderr, "Warning of Barnabas:", warning)
+	}
+	return server, nil
+}
+
+func (s *Server) setAddresses(lines printed) error {
+	s.BootstrapServers = lines.values["BOOTSTRAP_SERVERS"]
+	if s.BootstrapServers == "" {
+		return fmt.Errorf("%s is no control URL of Barnabas", s.ControlURL)
 	}
 	s.Brokers = strings.Split(s.BootstrapServers, ",")
+	s.SchemaRegistryURL = lines.values["SCHEMA_REGISTRY_URL"]
 	return nil
 }
 
-func (s Settings) command() *exec.Cmd {
-	binary := os.Getenv("BARNABAS_BINARY")
-	if binary == "" {
-		binary = "barnabas"
-	}
-	command := exec.Command(binary, "dev", "--port=0", "--http=127.0.0.1:0", "--registry=127.0.0.1:0",
-		"--exit-with-stdin", fmt.Sprint("--nodes=", max(s.Nodes, 1)))
-	if s.Resources != "" {
-		command.Args = append(command.Args, "--resources="+s.Resources)
-	}
-	for _, topic := range s.Topics {
-		command.Args = append(command.Args, "--topic="+topic)
-	}
-	for name, value := range s.Options {
-		command.Args = append(command.Args, "--override="+name+"="+value)
-	}
-	// These variables are meant for the application under test.
-	command.Env = slices.DeleteFunc(os.Environ(), func(it string) bool {
-		return strings.HasPrefix(it, "KAFKA_") || strings.HasPrefix(it, "CLUSTER_ID")
+// forTest returns the controls for a test, and explains its failure or its time-out.
+func (s *Server) forTest(t testing.TB, logStart int) *Cluster {
+	t.Cleanup(func() {
+		if t.Failed() {
+			t.Log(s.explain(logStart))
+		}
 	})
-	return command
+	// A time-out ends the process without any clean-up, and loses the log of the test.
+	if deadline, ok := deadlineOf(t); ok {
+		left := time.Until(deadline)
+		timer := time.AfterFunc(max(left-timeoutMargin, left/2), func() {
+			fmt.Fprintf(os.Stderr, "%s is about to time out.\n%s", t.Name(), s.explain(logStart))
+		})
+		t.Cleanup(func() { timer.Stop() })
+	}
+	return &Cluster{Server: s, WaitTimeout: 30 * time.Second, t: t}
+}
+
+// deadlineOf returns the time of `go test -timeout`. A benchmark has none.
+func deadlineOf(t testing.TB) (time.Time, bool) {
+	if test, ok := t.(interface{ Deadline() (time.Time, bool) }); ok {
+		return test.Deadline()
+	}
+	return time.Time{}, false
+}
+
+func (s *Server) explain(logStart int) string {
+	report, err := s.Report()
+	if err != nil {
+		report = fmt.Sprintln("Barnabas gave no report:", err)
+	}
+	if log := s.Log(); len(log) > logStart {
+		return "Log of Barnabas:\n" + log[logStart:] + report
+	}
+	return report
 }

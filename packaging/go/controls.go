@@ -3,15 +3,9 @@ package barnabas
 import (
 	"encoding/json"
 	"fmt"
-	"io"
-	"net/http"
-	"strings"
 	"testing"
 	"time"
 )
-
-// Tests often replace the default transport.
-var client = http.Client{Transport: &http.Transport{DisableKeepAlives: true}}
 
 // Cluster controls a Server for one test. A call that fails ends the test.
 type Cluster struct {
@@ -20,9 +14,7 @@ type Cluster struct {
 	t           testing.TB
 }
 
-type object = map[string]any
-
-// ResetRecords removes records, lag, open transactions and faults. Running clients survive this.
+// ResetRecords removes lag, open transactions, faults and the records of all but the kept topics. Clients survive this.
 func (c *Cluster) ResetRecords() {
 	c.t.Helper()
 	c.post("/reset", object{"mode": "records"})
@@ -76,7 +68,7 @@ func (c *Cluster) Requests(query string) []any {
 	return c.Call("GET", "/requests?"+query, "")["requests"].([]any)
 }
 
-// StopNode stops a broker in the mode "orderly", "crash" or "freeze". The first broker has the id 1.
+// StopNode stops a broker in the mode "orderly", "crash" or "freeze". By default, the first broker has the id 1.
 func (c *Cluster) StopNode(node int, mode string) {
 	c.t.Helper()
 	c.post(fmt.Sprintf("/nodes/%d/stop", node), object{"mode": mode})
@@ -113,18 +105,9 @@ func (c *Cluster) EndSession(group, clientID string) {
 // Call sends any call of the control API with a body in JSON, and returns the parsed response.
 func (c *Cluster) Call(method, path, body string) (parsed map[string]any) {
 	c.t.Helper()
-	request, err := http.NewRequest(method, c.ControlURL+path, strings.NewReader(body))
+	text, err := fetch(client, method, c.ControlURL, path, body)
 	c.check(err)
-	request.Header.Set("Content-Type", "application/json")
-	response, err := client.Do(request)
-	c.check(err)
-	defer response.Body.Close()
-	text, err := io.ReadAll(response.Body)
-	c.check(err)
-	if response.StatusCode >= 300 {
-		c.t.Fatalf("%s %s: %s", method, path, text)
-	}
-	c.check(json.Unmarshal(text, &parsed))
+	c.check(json.Unmarshal([]byte(text), &parsed))
 	return parsed
 }
 

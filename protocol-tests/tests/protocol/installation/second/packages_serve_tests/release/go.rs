@@ -2,26 +2,54 @@
 
 use protocol_tests::skip_unless_barnabas;
 
+use super::super::container::DevContainer;
 use super::super::project::Project;
 
-#[test]
-fn the_tarball_serves_go() {
-    skip_unless_barnabas!();
-    let project = Project::with_package(
+const WITH_PATH: &str = r#"env PATH="$PWD/packaging""#;
+
+/// Has the test programs `packaging/test` and `examples/test`.
+fn project() -> Project {
+    Project::with_package(
         "tarball",
         r#"mkdir packaging examples
            tar -xf ./*.tar.gz --strip-components 1 -C packaging
            cp -r "$SOURCE/examples/go" examples
            export PATH=$TOOLS/go/toolchain/bin:$PATH GOTOOLCHAIN=auto
            for module in packaging examples; do go test -C $module/go -c -o ../test; done"#,
-    );
-    let with_path = r#"env PATH="$PWD/packaging""#;
+    )
+}
+
+#[test]
+fn the_tarball_serves_go() {
+    skip_unless_barnabas!();
+    let project = project();
     project.expect(
-        &format!("{with_path} examples/test -test.v | grep -c -e '--- PASS'"),
+        &format!("{WITH_PATH} examples/test -test.v | grep -c -e '--- PASS'"),
         "4",
     );
-    project.expect(&format!("{with_path} packaging/test"), "PASS");
-    project.check_failure_and_kill(&format!(
-        "{with_path} packaging/test -test.run FailureOrHang"
-    ));
+    project.expect(&format!("{WITH_PATH} packaging/test"), "PASS");
+
+    let case = format!("{WITH_PATH} packaging/test -test.run FailureOrHang");
+    project.check_failure_and_kill(&case);
+    let text = project.run_failing(&format!("CASE=hang {case} -test.timeout 5s"));
+    assert!(text.contains("Report of Barnabas"), "{text}");
+    project.expect(
+        &format!("CASE=warning {case} 2>&1"),
+        "Warning of Barnabas: a node has no option auto.create.topic.enable",
+    );
+}
+
+#[test]
+fn go_tests_attach_to_a_container() {
+    let Some(container) = DevContainer::start() else {
+        return;
+    };
+    let project = project();
+    let variables = container.variables();
+    let greeting = "examples/test -test.run Greeting -test.count 2";
+    project.expect(&format!("{variables}; {greeting}"), "PASS");
+    project.expect(
+        &format!("{variables}; packaging/test -test.run Resets"),
+        "PASS",
+    );
 }
