@@ -14,22 +14,16 @@ const { settleAbandoned, supervise } = require("./supervise");
  * @property {import("./variables").Variables} variables
  * @property {() => string} readLog
  * @property {() => Promise<void>} close
- * @property {{ resets: boolean }} [enclosingTurn] Set if it holds a test's turn until `close`.
  */
 
-/** @typedef {(signal?: AbortSignal) => Promise<{ release(): Promise<void> }>} TakeTurn */
-
 /** @param {Backend} backend */
-function createCluster({ controlUrl, variables, readLog, close, enclosingTurn }) {
+function createCluster({ controlUrl, variables, readLog, close }) {
   /** @type {(path: string, body?: object) => Promise<void>} */
   const post = async (path, body) => void (await cluster.call("POST", path, body));
   /** @type {(condition: object, wait?: import("./types").Wait) => Promise<void>} */
   const waitFor = (condition, { timeoutMs, ...rest } = {}) =>
     post("/wait", { ...condition, ...rest, timeout_ms: timeoutMs });
-  /** @type {TakeTurn} */
-  const takeTurn = enclosingTurn
-    ? divideTurn(enclosingTurn.resets ? () => cluster.resetRecords() : async () => {})
-    : (signal) => takeLease(controlUrl, { test: true }, signal);
+  const within = variables.LEASE ? Number(variables.LEASE) : undefined;
   /** @type {Barnabas} */
   const cluster = {
     bootstrapServers: variables.BOOTSTRAP_SERVERS,
@@ -51,7 +45,7 @@ function createCluster({ controlUrl, variables, readLog, close, enclosingTurn })
       const begin = async (aborted) => ({ cluster, ...(await cluster.beginTest({ signal: aborted })) });
       return supervise(begin, test, signal);
     },
-    beginTest: ({ signal } = {}) => beginTest(cluster, takeTurn, signal),
+    beginTest: ({ signal } = {}) => beginTest(cluster, within, signal),
     resetRecords: () => post("/reset", { mode: "records" }),
     reset: () => post("/reset"),
     waitForStable: (group, wait) => waitFor({ for: "stable", group }, wait),
@@ -71,9 +65,9 @@ function createCluster({ controlUrl, variables, readLog, close, enclosingTurn })
   return cluster;
 }
 
-/** @type {(cluster: Barnabas, takeTurn: TakeTurn, signal?: AbortSignal) => Promise<import("./types").Turn>} */
-async function beginTest(cluster, takeTurn, signal) {
-  const { release } = await takeTurn(signal);
+/** @type {(cluster: Barnabas, within?: number, signal?: AbortSignal) => Promise<import("./types").Turn>} */
+async function beginTest(cluster, within, signal) {
+  const { release } = await takeLease(cluster.controlUrl, { test: true, within }, signal);
   const logStart = cluster.log.length;
   return {
     async end({ failed } = {}) {
@@ -95,25 +89,6 @@ async function explainFailure(cluster, logStart) {
   const report = await cluster.report();
   const log = cluster.log.slice(logStart);
   console.error(log ? `Log of Barnabas:\n${log}\n${report}` : report);
-}
-
-/**
- * Serves `run` inside `withBarnabas` on an attached cluster, where a lease would wait for that of `withBarnabas`.
- * @type {(reset: () => Promise<void>) => TakeTurn}
- */
-function divideTurn(reset) {
-  /** @type {Promise<void> | undefined} */
-  let lastTurn;
-  return async () => {
-    const previous = lastTurn;
-    let release = async () => {};
-    lastTurn = new Promise((resolve) => (release = async () => resolve()));
-    await previous?.then(reset).catch(async (error) => {
-      await release();
-      throw error;
-    });
-    return { release };
-  };
 }
 
 module.exports = { createCluster, explainFailure };

@@ -14,8 +14,7 @@ async function attach(url, words, { test = false, signal } = {}) {
   const controlUrl = withoutTrailingSlash(url);
   try {
     const { variables, release } = await takeLease(controlUrl, { start: true, test, arguments: words }, signal);
-    const enclosingTurn = test ? { resets: !words.includes("--reset=none") } : undefined;
-    return { controlUrl, variables, readLog: () => "", close: release, enclosingTurn };
+    return { controlUrl, variables, readLog: () => "", close: release };
   } catch (cause) {
     if (signal?.aborted) throw cause;
     const problem = cause instanceof Refusal ? "which refuses these tests" : "where no cluster answers";

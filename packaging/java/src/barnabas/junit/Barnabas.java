@@ -68,7 +68,7 @@ public final class Barnabas implements AutoCloseable {
      * {@link Reset#NONE} it does neither. The next test waits until the returned turn has ended.
      */
     public TestTurn beginTest() {
-        Lease turn = Lease.acquire(api, Lease.Kind.TEST, List.of());
+        Lease turn = Lease.acquire(api, Lease.Kind.TEST, List.of(), lease);
         return new TestTurn(this, log().length(), turn);
     }
 

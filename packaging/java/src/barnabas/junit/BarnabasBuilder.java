@@ -105,7 +105,7 @@ public final class BarnabasBuilder {
             return new Barnabas(process.addresses(), process, null);
         }
         try {
-            Lease lease = Lease.acquire(new ControlApi(url), kind, arguments());
+            Lease lease = Lease.acquire(new ControlApi(url), kind, arguments(), null);
             return new Barnabas(lease.addresses(), null, lease);
         } catch (IllegalStateException cause) {
             String setting = CONTROL_URL_VARIABLE + "=" + url;

@@ -40,11 +40,14 @@ final class Lease {
         this.addresses = announcement.addresses(api.url());
     }
 
-    static Lease acquire(ControlApi api, Kind kind, List<String> arguments) {
+    /** The enclosing lease is that with which the caller has attached, or null. */
+    static Lease acquire(ControlApi api, Kind kind, List<String> arguments, Lease enclosing) {
         boolean isStart = kind != Kind.TEST;
         boolean isTest = kind != Kind.START;
         String[] words = arguments.toArray(String[]::new);
-        String request = ControlApi.json("{'start': %s, 'test': %s, 'arguments': %s}", isStart, isTest, words);
+        Long within = enclosing == null ? null : Long.valueOf(enclosing.id);
+        String format = "{'start': %s, 'test': %s, 'within': %s, 'arguments': %s}";
+        String request = ControlApi.json(format, isStart, isTest, within, words);
         Duration timeout = isTest ? ControlApi.NO_TIMEOUT : DevProcess.START_TIMEOUT;
         try {
             var lease = new Lease(api, api.open("POST", "/leases", request, timeout));
