@@ -105,13 +105,15 @@ fn lines(output: &str) -> Vec<String> {
 fn in_the_readme() {
     skip_unless_barnabas!();
     let Some(reader) = Reader::new() else { return };
-    let steps = Page::read("../README.md").steps();
+    let page = Page::read("../README.md");
+    let steps = page.steps();
     let (start, test) = steps[0].commands.split_once('\n').unwrap();
     assert!(test.starts_with("cargo test "));
     // The binary under test stands for the build, which takes minutes.
     reader.put_binary("target/release");
     let start = start.replace("cargo run --release ", "target/release/barnabas ");
-    reader.follow((&start, "Kafka Server started"), ".", &steps[1..]);
+    let first_record = page.section("A first record").steps();
+    reader.follow((&start, "Kafka Server started"), ".", &first_record);
     assert!(reader.directory.path().join("barnabas-data").is_dir());
 }
 
