@@ -7,6 +7,9 @@ use super::cluster::Cluster;
 use super::pending::Pending;
 use super::test_settings::TestSettings;
 use barnabas_base::units::counted;
+use barnabas_config::BrokerConfig;
+use barnabas_config::origin::describe_unknown_option;
+use barnabas_config::properties::with_single_node_defaults;
 use barnabas_controller::requests::{CreateTopics, NewTopic};
 use barnabas_protocol::error::ErrorCode;
 
@@ -33,8 +36,9 @@ impl Cluster {
         }
         let last_values = BTreeMap::from_iter(options.iter().cloned());
         for (name, value) in last_values {
-            if self.given_options.get(&name) != Some(&value) {
-                flags.push(format!("--override={name}=VALUE"));
+            let given = self.given_options.get(&name);
+            if !given.is_some_and(|it| is_same_value(it, &value)) && !is_unknown(&name, &value) {
+                flags.push(format!("--override={name}=VALUE_OF_THE_TEST"));
             }
         }
         flags
@@ -76,22 +80,45 @@ impl Cluster {
         Ok(())
     }
 
-    /// A warning for each topic that exists with another number of partitions than these settings
-    /// ask for.
-    pub(super) fn partition_warnings(&self, wanted: &TestSettings) -> Result<Vec<String>, Pending> {
-        let image = self.image()?;
-        let mut warnings = Vec::new();
+    /// The warnings for a test that attaches with these settings: unknown options, and topics that
+    /// exist with another number of partitions.
+    pub(super) fn setting_warnings(
+        &self,
+        wanted: &TestSettings,
+        options: &[(String, String)],
+    ) -> Vec<String> {
+        let mut warnings = self.warnings.clone();
+        for (name, value) in options {
+            if !self.given_options.contains_key(name) && is_unknown(name, value) {
+                let described = describe_unknown_option(name, &[]);
+                warnings.push(format!("unknown options, ignored: {described}"));
+            }
+        }
+        let image = self.image().unwrap_or_default();
         for topic in &wanted.topics {
-            let found = image.topics.topic_by_name(&topic.name);
-            let actual = found.map_or(0, |it| it.partitions.len());
-            if let Some(asked) = topic.partitions.filter(|it| *it != actual) {
+            if let Some(found) = image.topics.topic_by_name(&topic.name)
+                && let Some(asked) = topic.partitions.filter(|it| *it != found.partitions.len())
+            {
                 let name = &topic.name;
-                let actual = counted(actual, "partition");
+                let actual = counted(found.partitions.len(), "partition");
                 warnings.push(format!(
                     "the topic {name} exists in the attached cluster with {actual}, and not {asked}"
                 ));
             }
         }
-        Ok(warnings)
+        warnings
     }
+}
+
+/// Python writes `False`, and a boolean option ignores the case.
+fn is_same_value(given: &str, wanted: &str) -> bool {
+    let is_boolean = given.to_lowercase().parse::<bool>().is_ok();
+    given == wanted || (is_boolean && given.eq_ignore_ascii_case(wanted))
+}
+
+/// Whether a node would ignore an option, because it has none of that name.
+fn is_unknown(name: &str, value: &str) -> bool {
+    let pairs = with_single_node_defaults(&[(name.to_owned(), value.to_owned())]);
+    let parsed = BrokerConfig::from_properties(&pairs);
+    parsed.is_ok_and(|(_, warnings)| warnings.unknown.iter().any(|it| it == name))
 }

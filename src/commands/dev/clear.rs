@@ -50,7 +50,9 @@ impl Cluster {
                 .map(|it| &it.group),
         );
         let positions = &self.requests.positions;
-        positions.retain_groups(|group| !empty.contains(group));
+        positions.retain(|member, _| !empty.contains(&member.group));
+        positions
+            .retain_start_offsets(|group, it| !(empty.contains(group) && ends.contains_key(it)));
         self.requests.journal.clear();
         Ok(())
     }

@@ -282,7 +282,8 @@ impl Cluster {
         self.crash_all().await;
         self.requests.clear();
         self.requests.resets.forget_transactions();
-        self.requests.positions.retain_groups(|_| false);
+        self.requests.positions.retain(|_, _| false);
+        self.requests.positions.retain_start_offsets(|_, _| false);
         clock_jumps::clear();
         self.tokens_aged_ms.store(0, Ordering::Relaxed);
         record_ages::retain_topics(|_| false);

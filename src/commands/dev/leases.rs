@@ -15,10 +15,12 @@
 //! A test with a cluster of its own may run further tests on it. Their leases are *within* that of
 //! the test: they take turns among themselves, and the enclosing test does not count as running.
 //!
-//! The `--reset` of the cluster, and of each lease that shares it, is an upper limit.
+//! The `--reset` of the cluster is an upper limit, and so is that of the lease within which a test
+//! runs. A test within no lease may belong to any user, so it gets the lowest limit of all.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
 
 use parking_lot::Mutex;
 use tokio::sync::{OwnedMutexGuard, oneshot};
@@ -47,6 +49,8 @@ pub(crate) struct Leases {
     /// Whether the cluster ends with its parent, which is therefore one of its users.
     has_parent: bool,
     turn: Arc<tokio::sync::Mutex<()>>,
+    /// The number of tests that wait for a turn.
+    waiting: AtomicUsize,
     state: Mutex<State>,
 }
 
@@ -56,6 +60,10 @@ struct State {
     open: BTreeMap<LeaseId, OpenLease>,
     /// Whether a test, or the only user, has ended since the last reset.
     has_leftovers: bool,
+    /// Whether the last reset has deleted only the records.
+    has_reset_records: bool,
+    /// The number of tests that have ended.
+    ended_tests: u64,
 }
 
 struct OpenLease {
@@ -66,6 +74,23 @@ struct OpenLease {
     /// Wakes the holder when it is dropped.
     _ended: oneshot::Sender<()>,
 }
+
+/// Counts a test as waiting until it is dropped.
+struct Waiting<'a>(&'a AtomicUsize);
+
+/// What must happen before a new lease is used.
+#[derive(Debug, PartialEq)]
+pub(super) struct Preparation {
+    pub(super) reset: Reset,
+    /// Why a package that would have started a cluster gets less than a new one.
+    pub(super) warning: Option<&'static str>,
+}
+
+const DURING_A_TEST: &str = "another test is running on the attached cluster, whose next reset also \
+                             deletes what this user writes as it starts; all attached objects \
+                             are the same cluster";
+const BESIDE_AN_APPLICATION: &str = "another application uses the attached cluster, so the topics, \
+                                     groups and schemas of earlier tests stay";
 
 /// An open lease, which ends when this value is dropped.
 pub(super) struct Lease {
@@ -80,6 +105,7 @@ impl Leases {
             own,
             has_parent,
             turn: Arc::default(),
+            waiting: AtomicUsize::new(0),
             state: Mutex::default(),
         })
     }
@@ -87,14 +113,34 @@ impl Leases {
     /// Waits for the end of the running test, and of those that have waited longer. Tests that
     /// share a cluster without resets need no turn.
     pub(super) async fn wait_for_turn(&self, new: &Use) -> Option<Turn> {
-        Some(self.turn_for(new)?.lock_owned().await)
+        let turn = self.turn_for(new)?;
+        self.waiting.fetch_add(1, Ordering::Relaxed);
+        let _waiting = Waiting(&self.waiting);
+        Some(turn.lock_owned().await)
     }
 
-    /// Opens a lease, and returns what must be deleted before it is used. [`Self::note_reset`]
-    /// must follow that deletion, before the next lease is opened.
-    pub(super) fn open(self: &Arc<Self>, new: Use, turn: Option<Turn>) -> (Lease, Reset) {
+    pub(super) fn waiting(&self) -> usize {
+        self.waiting.load(Ordering::Relaxed)
+    }
+
+    pub(super) fn ended_tests(&self) -> u64 {
+        self.state.lock().ended_tests
+    }
+
+    pub(super) fn is_open(&self, id: LeaseId) -> bool {
+        self.state.lock().open.contains_key(&id)
+    }
+
+    /// Whether a lease has had the records reset since the cluster was last empty.
+    pub(super) fn has_reset(&self) -> bool {
+        self.state.lock().has_reset_records
+    }
+
+    /// Opens a lease. [`Self::note_reset`] must follow the reset of its preparation, before the
+    /// next lease is opened.
+    pub(super) fn open(self: &Arc<Self>, new: Use, turn: Option<Turn>) -> (Lease, Preparation) {
         let mut state = self.state.lock();
-        let reset = self.reset_before(&state, &new);
+        let preparation = self.prepare(&state, &new);
         let (sender, ended) = oneshot::channel();
         state.last_id += 1;
         let id = state.last_id;
@@ -106,11 +152,15 @@ impl Leases {
         };
         state.open.insert(id, open);
         let leases = self.clone();
-        (Lease { id, leases, ended }, reset)
+        (Lease { id, leases, ended }, preparation)
     }
 
-    pub(super) fn note_reset(&self) {
-        self.state.lock().has_leftovers = false;
+    pub(super) fn note_reset(&self, reset: Reset) {
+        if reset != Reset::None {
+            let mut state = self.state.lock();
+            state.has_leftovers = false;
+            state.has_reset_records = reset == Reset::Records;
+        }
     }
 
     /// Returns whether the lease was open.
@@ -120,13 +170,15 @@ impl Leases {
             return false;
         };
         state.has_leftovers |= ended.of.is_test || !self.has_users(&state);
+        state.ended_tests += u64::from(ended.of.is_test);
         true
     }
 
     /// The topics that keep their records.
     pub(super) fn kept_topics(&self) -> BTreeSet<String> {
         let state = self.state.lock();
-        let all = self.all_settings(&state);
+        let of_leases = state.open.values().map(|it| &it.of.settings);
+        let all = of_leases.chain([&self.own]);
         all.flat_map(|it| it.kept_topics.clone()).collect()
     }
 
@@ -139,8 +191,7 @@ impl Leases {
 
     fn turn_for(&self, new: &Use) -> Option<Arc<tokio::sync::Mutex<()>>> {
         let state = self.state.lock();
-        let may_overlap = !new.is_start && self.shared_limit(&state, new) == Reset::None;
-        if !new.is_test || may_overlap {
+        if !new.is_test || self.may_overlap(&state, new) {
             return None;
         }
         match new.within.and_then(|id| state.open.get(&id)) {
@@ -149,35 +200,56 @@ impl Leases {
         }
     }
 
-    fn reset_before(&self, state: &State, new: &Use) -> Reset {
-        let mut others = state.open.iter().filter(|(id, _)| Some(**id) != new.within);
-        if !state.has_leftovers || others.any(|(_, it)| it.of.is_test) {
-            return Reset::None;
-        }
-        if new.is_start && !self.has_users(state) {
-            // A new cluster would have nothing of earlier tests, whatever this user chooses for
-            // the time between its own.
-            if self.own.kept_topics.is_empty() {
-                return self.own.reset;
-            }
-            return self.own.reset.min(Reset::Records);
-        }
-        self.shared_limit(state, new).min(Reset::Records)
+    /// A test without a turn prevents the resets of other tests, so no user may want one.
+    fn may_overlap(&self, state: &State, new: &Use) -> bool {
+        let wants_none = |it: &OpenLease| it.of.settings.reset == Reset::None;
+        let mut users = state.open.values().filter(|it| it.of.is_start);
+        !new.is_start
+            && self.limit(state, new) == Reset::None
+            && (self.own.reset == Reset::None || users.all(wants_none))
     }
 
-    /// The most that all users allow to be deleted.
-    fn shared_limit(&self, state: &State, new: &Use) -> Reset {
-        let limits = self.all_settings(state).map(|it| it.reset);
-        limits.fold(new.settings.reset, Reset::min)
+    fn prepare(&self, state: &State, new: &Use) -> Preparation {
+        let mut others = state.open.iter().filter(|(id, _)| Some(**id) != new.within);
+        let is_during_test = others.any(|(_, it)| it.of.is_test);
+        let limit = self.limit(state, new);
+        let (reset, warning) = if limit == Reset::None {
+            (Reset::None, None)
+        } else if is_during_test {
+            (Reset::None, new.is_start.then_some(DURING_A_TEST))
+        } else if !state.has_leftovers {
+            (Reset::None, None)
+        } else if !new.is_start || limit == Reset::Records || !self.own.kept_topics.is_empty() {
+            (Reset::Records, None)
+        } else if self.has_users(state) {
+            (Reset::Records, Some(BESIDE_AN_APPLICATION))
+        } else {
+            (Reset::All, None)
+        };
+        Preparation { reset, warning }
+    }
+
+    /// The most that may be deleted for a new lease.
+    fn limit(&self, state: &State, new: &Use) -> Reset {
+        // A new cluster would have nothing of earlier tests, whatever its user chooses for the time
+        // between its own.
+        if new.is_start {
+            return self.own.reset;
+        }
+        let is_its_user = |id: &LeaseId| new.within.is_none_or(|it| it == *id);
+        let users = state.open.iter().filter(|(id, _)| is_its_user(id));
+        let limits = users.map(|(_, it)| it.of.settings.reset);
+        limits.fold(self.own.reset.min(new.settings.reset), Reset::min)
     }
 
     fn has_users(&self, state: &State) -> bool {
         self.has_parent || !state.open.is_empty()
     }
+}
 
-    fn all_settings<'a>(&'a self, state: &'a State) -> impl Iterator<Item = &'a TestSettings> {
-        let of_leases = state.open.values().map(|it| &it.of.settings);
-        of_leases.chain([&self.own])
+impl Drop for Waiting<'_> {
+    fn drop(&mut self) {
+        self.0.fetch_sub(1, Ordering::Relaxed);
     }
 }
 
@@ -239,11 +311,9 @@ mod tests {
     #[track_caller]
     fn begin(leases: &Arc<Leases>, new: Use, expected: Reset) -> Lease {
         let turn = leases.wait_for_turn(&new).now_or_never();
-        let (lease, reset) = leases.open(new, turn.expect("no other test has the turn"));
-        assert_eq!(reset, expected);
-        if reset != Reset::None {
-            leases.note_reset();
-        }
+        let (lease, preparation) = leases.open(new, turn.expect("no other test has the turn"));
+        assert_eq!(preparation.reset, expected);
+        leases.note_reset(expected);
         lease
     }
 
@@ -303,6 +373,36 @@ mod tests {
         begin(&leases, test(), Reset::None);
         drop(without_resets);
         begin(&leases, start(Reset::All), Reset::None);
+    }
+
+    #[test]
+    fn a_user_without_resets_does_not_turn_off_those_of_others() {
+        let leases = container(TestSettings::default());
+        let without_resets = begin(&leases, start(Reset::None), Reset::None);
+        let with_resets = begin(&leases, start(Reset::All), Reset::None);
+        let test_of = |user: &Lease| Use {
+            within: Some(user.id),
+            ..test()
+        };
+        let running = begin(&leases, test_of(&without_resets), Reset::None);
+        let waiting = leases.wait_for_turn(&test_of(&with_resets)).now_or_never();
+        assert!(waiting.is_none());
+        drop(running);
+        begin(&leases, test_of(&without_resets), Reset::None);
+        begin(&leases, test_of(&with_resets), Reset::Records);
+        begin(&leases, test_with_own_cluster(), Reset::Records);
+    }
+
+    #[test]
+    fn a_start_that_gets_no_new_cluster_gets_a_warning() {
+        let leases = container(TestSettings::default());
+        let warning_of_a_start = || leases.open(start(Reset::All), None).1.warning;
+        let _application = begin(&leases, start(Reset::All), Reset::None);
+        assert_eq!(warning_of_a_start(), None);
+        let running = begin(&leases, test(), Reset::None);
+        assert_eq!(warning_of_a_start(), Some(DURING_A_TEST));
+        drop(running);
+        assert_eq!(warning_of_a_start(), Some(BESIDE_AN_APPLICATION));
     }
 
     #[test]

@@ -22,6 +22,7 @@
 //! - `share_progress`: the same for share groups.
 //! - `leases`: the turns of tests, and what is deleted between them.
 //! - `attach`: fits the cluster to a test that attaches to it.
+//! - `probe`: lets that test check the address of the cluster.
 //! - `report`: describes the cluster for a failed test.
 //! - `registry`: the address of the schema registry.
 //! - `control`: the HTTP API.
@@ -42,6 +43,7 @@ mod options;
 mod pending;
 mod ports;
 mod printed;
+mod probe;
 mod progress;
 mod registry;
 mod report;

@@ -1,6 +1,7 @@
 //! `/report`, and the messages of waits for a group that does not exist.
 
 use protocol_tests::dev::DevCluster;
+use protocol_tests::share::{ACCEPT, Member, Session};
 use protocol_tests::skip_unless_barnabas;
 use protocol_tests::transactions::TransactionVersion::V2;
 use protocol_tests::transactions::TransactionalProducer;
@@ -57,6 +58,50 @@ Refused requests:
 }
 
 #[test]
+fn the_report_has_the_records_that_a_share_group_has_skipped() {
+    skip_unless_barnabas!();
+    let dev = DevCluster::start(1);
+    let mut client = dev.connect(1);
+    let partition = (client.create_topic_with_leaders("t", 1), 0);
+    client.produce("t", -1, &[b"0", b"1"]);
+    Member::join(&mut client, "g", &["t"]);
+    let mut session = Session::on(dev.connect(1), "g", partition);
+    session.fetch();
+    dev.post("/wait", json!({"for": "stable", "group": "g"}));
+    let text = report(&dev);
+    assert!(
+        text.contains("t-0: started at offset 2 after 2 records, committed 2,"),
+        "{text}"
+    );
+
+    client.produce("t", -1, &[b"2"]);
+    session.fetch_some();
+    assert_eq!(session.acknowledge(&[(2..=2, ACCEPT)]), 0);
+    dev.post(
+        "/wait",
+        json!({"for": "consumed", "group": "g", "topics": ["t"]}),
+    );
+    let text = report(&dev);
+    assert!(
+        text.contains("t-0: started at offset 2 after 2 records, committed 3,"),
+        "{text}"
+    );
+}
+
+#[test]
+fn the_report_mentions_the_clock_and_that_no_client_has_come() {
+    skip_unless_barnabas!();
+    let dev = DevCluster::start(1);
+    let unreached = format!("No client has reached the brokers at {}.", dev.bootstrap);
+    assert!(report(&dev).contains(&unreached));
+    dev.connect(1).create_topic("t", 1);
+    dev.post("/clock", json!({"advance_ms": 3_600_000}));
+    let text = report(&dev);
+    assert!(!text.contains(&unreached), "{text}");
+    assert!(text.contains("The clock is advanced by "), "{text}");
+}
+
+#[test]
 fn the_report_stays_short_and_needs_no_running_node() {
     skip_unless_barnabas!();
     let dev = DevCluster::start(1);
@@ -75,7 +120,7 @@ fn the_report_stays_short_and_needs_no_running_node() {
     for (mode, state) in [("freeze", "frozen"), ("crash", "crashed")] {
         dev.post("/nodes/1/stop", json!({"mode": mode}));
         let text = dev.get_text("/report");
-        assert!(text.contains(&format!("node 1: {state}\n")), "{text}");
+        assert!(text.contains(&format!("Node 1 is {state}.\n")), "{text}");
         assert!(text.contains("UNKNOWN_TOPIC_OR_PARTITION"), "{text}");
         assert!(!text.contains("t9: 0 records"), "{text}");
         assert!(!text.contains("Groups:\n  none"), "{text}");

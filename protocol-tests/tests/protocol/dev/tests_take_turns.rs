@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use protocol_tests::dev::DevCluster;
 use protocol_tests::skip_unless_barnabas;
-use protocol_tests::wait::LIMIT;
+use protocol_tests::wait::{LIMIT, wait_until};
 use serde_json::{Value, json};
 
 /// The connection of a request for a lease.
@@ -136,6 +136,10 @@ fn a_test_waits_for_the_running_one_but_not_for_killed_ones() {
     dev.post("/faults", json!({"match": {"api": "Produce"}}));
     drop(many);
     assert!(next.is_waiting());
+    wait_until("the report counts the one that is left", || {
+        dev.get_text("/report")
+            .contains("Waiting for a turn: 1 test.")
+    });
 
     drop(running);
     let next = next.granted();
@@ -206,7 +210,8 @@ fn settings_that_need_another_start_are_refused_with_the_flags() {
     ];
     let reply = dev.call("POST", "/leases", attach(&other));
     let flags = "with --nodes=3 --first-node-id=0 --resources=FILE \
-                 --override=num.partitions=VALUE --override=ssl.key.password=VALUE";
+                 --override=num.partitions=VALUE_OF_THE_TEST \
+                 --override=ssl.key.password=VALUE_OF_THE_TEST";
     assert!(
         reply.expect_error(409, "other_settings").ends_with(flags),
         "{reply:?}"
@@ -224,6 +229,31 @@ fn settings_that_need_another_start_are_refused_with_the_flags() {
     dev.call("POST", "/leases", "{}")
         .expect_error(400, "invalid_request");
     assert_eq!(records(&dev, "t"), 1);
+}
+
+#[test]
+fn an_unknown_option_is_a_warning_and_a_boolean_fits_in_any_case() {
+    skip_unless_barnabas!();
+    let dev = DevCluster::start_with(1, &["--override=auto.create.topics.enable=false"]);
+    let arguments = [
+        "--override=auto.create.topics.enable=False",
+        "--override=num.partition=2",
+    ];
+    let lease = Lease::take(&dev, &json!({"start": true, "arguments": arguments}));
+    let warning = "WARNING=unknown options, ignored: num.partition (did you mean num.partitions?)";
+    assert!(
+        lease.lines.iter().any(|it| it == warning),
+        "{:?}",
+        lease.lines
+    );
+}
+
+#[test]
+fn a_test_within_a_lease_that_has_ended_is_refused() {
+    skip_unless_barnabas!();
+    let dev = DevCluster::start(1);
+    let reply = dev.call("POST", "/leases", json!({"test": true, "within": 1}));
+    reply.expect_error(409, "lease_ended");
 }
 
 #[test]

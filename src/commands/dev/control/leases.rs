@@ -25,16 +25,18 @@ use super::json::Json;
 use super::reset::reset_cluster;
 use super::route::{Id, Route};
 use crate::cluster::Cluster;
-use crate::leases::{Lease, LeaseId, Turn, Use};
+use crate::leases::{Lease, LeaseId, Preparation, Turn, Use};
 use crate::printed::{address_lines, warning_lines};
-use crate::test_settings::{Reset, TestSettings};
+use crate::probe::probe_lines;
+use crate::test_settings::TestSettings;
 use barnabas_http::ClientConnection;
 use barnabas_os::clock;
 use barnabas_settings::parse_override;
 
 /// The most leases, including those that wait for their turn.
 pub(super) const LEASES_MAX: usize = 256;
-/// The longest wait for a turn. A test that asks for a second one would otherwise wait for ever.
+/// How long a test waits for its turn while no other test ends. One that asks for a second turn
+/// would otherwise wait for ever.
 const TURN_WAIT: Duration = Duration::from_secs(600);
 
 static PLACES: Semaphore = Semaphore::const_new(LEASES_MAX);
@@ -82,28 +84,31 @@ async fn take(
     Extension(client): Extension<ClientConnection>,
     Json(body): Json<LeaseBody>,
 ) -> Result<Response, ApiError> {
-    let new = parse_use(&cluster, body)?;
+    let arguments = parse_arguments(&body.arguments)?;
+    check_request(&cluster, &body, &arguments)?;
     let Ok(place) = PLACES.try_acquire() else {
         let message = format!("at most {LEASES_MAX} leases may be open: close unused clusters");
         let status = StatusCode::TOO_MANY_REQUESTS;
         return Err(ApiError::new(status, "too_many_leases", message));
     };
+    let new = Use {
+        is_start: body.start,
+        is_test: body.test,
+        within: body.within,
+        settings: arguments.settings.clone(),
+    };
     let turn = wait_for_turn(&cluster, &new, &client).await?;
-    let settings = new.settings.clone();
-    let mut warnings = Vec::new();
-    if new.is_start {
-        warnings.clone_from(&cluster.warnings);
-    }
+    let (lease, warning) = cluster.change(|cluster| open(cluster, new, turn)).await?;
 
-    let lease = cluster.change(|cluster| open(cluster, new, turn)).await?;
-    let differing = cluster.partition_warnings(&settings);
-    warnings.extend(differing.unwrap_or_default());
-    let addresses = address_lines(&cluster, None);
-    let lines = format!(
-        "{}{addresses}LEASE={}\n",
-        warning_lines(&warnings),
-        lease.id
-    );
+    let mut lines = String::new();
+    if body.start {
+        let mut warnings = cluster.setting_warnings(&arguments.settings, &arguments.overrides);
+        warnings.extend(warning.map(str::to_owned));
+        lines += &warning_lines(&warnings);
+        lines += &probe_lines(&cluster);
+    }
+    lines += &address_lines(&cluster, None);
+    lines += &format!("LEASE={}\n", lease.id);
     let parts = stream::iter([lines]).chain(stream::once(hold(lease, client, place)));
     let body = Body::from_stream(parts.map(Ok::<_, Infallible>));
     Ok(([(CONTENT_TYPE, "text/plain; charset=utf-8")], body).into_response())
@@ -120,17 +125,25 @@ async fn release(
     }
 }
 
-/// Refuses settings that only a new start of the cluster could meet.
-fn parse_use(cluster: &Cluster, body: LeaseBody) -> Result<Use, ApiError> {
-    if !body.start && !body.test {
-        return Err(ApiError::invalid("start or test must be true"));
-    }
-    let arguments = Arguments::try_parse_from(body.arguments).map_err(|error| {
+fn parse_arguments(words: &[String]) -> Result<Arguments, ApiError> {
+    Arguments::try_parse_from(words).map_err(|error| {
         let text = error.to_string();
         let first_paragraph = text.split("\n\n").next().unwrap_or_default();
         ApiError::invalid(first_paragraph.trim_start_matches("error: "))
-    })?;
-    let missing = cluster.missing_flags(&arguments.settings, &arguments.overrides);
+    })
+}
+
+/// Refuses a test whose settings the cluster does not have, or no longer has.
+fn check_request(cluster: &Cluster, body: &LeaseBody, wanted: &Arguments) -> Result<(), ApiError> {
+    if !body.start && !body.test {
+        return Err(ApiError::invalid("start or test must be true"));
+    }
+    if body.within.is_some_and(|id| !cluster.leases.is_open(id)) {
+        let message = "the test is no longer attached: its object was closed, or the cluster has \
+                       restarted";
+        return Err(ApiError::conflict("lease_ended", message));
+    }
+    let missing = cluster.missing_flags(&wanted.settings, &wanted.overrides);
     if !missing.is_empty() {
         let flags = missing.join(" ");
         let message = format!(
@@ -139,12 +152,7 @@ fn parse_use(cluster: &Cluster, body: LeaseBody) -> Result<Use, ApiError> {
         );
         return Err(ApiError::conflict("other_settings", message));
     }
-    Ok(Use {
-        is_start: body.start,
-        is_test: body.test,
-        within: body.within,
-        settings: arguments.settings,
-    })
+    Ok(())
 }
 
 async fn wait_for_turn(
@@ -158,10 +166,10 @@ async fn wait_for_turn(
         () = client.closed() => {
             Err(ApiError::invalid("a test has closed its connection before its turn"))
         }
-        () = clock::sleep(TURN_WAIT) => {
+        () = standstill(cluster) => {
             let seconds = TURN_WAIT.as_secs();
             let message = format!(
-                "other tests have used the cluster for {seconds} s; a test cannot have two turns, \
+                "another test has had its turn for over {seconds} s; a test cannot have two turns, \
                  or two attached clusters"
             );
             Err(ApiError::conflict("timeout", message))
@@ -169,15 +177,28 @@ async fn wait_for_turn(
     }
 }
 
-/// Opens a lease, and prepares the cluster for it. This must run as a change of the cluster, so
-/// that no other lease begins during the reset.
-async fn open(cluster: Arc<Cluster>, new: Use, turn: Option<Turn>) -> Result<Lease, ApiError> {
-    let (lease, reset) = cluster.leases.open(new, turn);
-    reset_cluster(&cluster, reset, Vec::new()).await?;
-    if reset != Reset::None {
-        cluster.leases.note_reset();
+/// Returns once no test has ended for [`TURN_WAIT`].
+async fn standstill(cluster: &Cluster) {
+    loop {
+        let ended_before = cluster.leases.ended_tests();
+        clock::sleep(TURN_WAIT).await;
+        if cluster.leases.ended_tests() == ended_before {
+            return;
+        }
     }
-    Ok(lease)
+}
+
+/// Opens a lease, prepares the cluster for it, and returns it with any warning. This must run as a
+/// change of the cluster, so that no other lease begins during the reset.
+async fn open(
+    cluster: Arc<Cluster>,
+    new: Use,
+    turn: Option<Turn>,
+) -> Result<(Lease, Option<&'static str>), ApiError> {
+    let (lease, Preparation { reset, warning }) = cluster.leases.open(new, turn);
+    reset_cluster(&cluster, reset, Vec::new()).await?;
+    cluster.leases.note_reset(reset);
+    Ok((lease, warning))
 }
 
 /// Returns the empty rest of the response when the lease has ended.

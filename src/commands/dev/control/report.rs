@@ -11,7 +11,7 @@ use super::faults;
 use super::route::Route;
 use crate::cluster::Cluster;
 use crate::pending::Pending;
-use crate::report::{groups, limit_lines, refusals, topics};
+use crate::report::{groups, limit_lines, refusals, remarks, topics};
 use barnabas_os::clock;
 
 /// The longest wait for the nodes. The hooks of Jest and Vitest have 5 s by default.
@@ -30,11 +30,11 @@ async fn report(State(cluster): State<Arc<Cluster>>) -> String {
     let faults = limit_lines(faults::report_lines(&cluster), FAULTS_MAX);
     let sections = [
         ("Ignored options", cluster.warnings.clone()),
-        ("Nodes that do not run", stopped_nodes(&cluster)),
         ("Topics", or_none(topics)),
         ("Groups", or_none(groups)),
         ("Refused requests", refusals::lines(&cluster)),
         ("Faults that are still set", faults),
+        ("Remarks", remarks::lines(&cluster)),
     ];
     let mut text = "Report of Barnabas\n".to_owned();
     for (title, lines) in sections.iter().filter(|(_, lines)| !lines.is_empty()) {
@@ -58,15 +58,6 @@ async fn in_time(lines: impl Future<Output = Result<Vec<String>, Pending>>) -> V
 fn or_none(mut lines: Vec<String>) -> Vec<String> {
     if lines.is_empty() {
         lines.push("none".to_owned());
-    }
-    lines
-}
-
-fn stopped_nodes(cluster: &Cluster) -> Vec<String> {
-    let mut lines = Vec::new();
-    for node in cluster.brokers().iter().filter(|it| !it.is_running()) {
-        let state = format!("{:?}", node.state()).to_lowercase();
-        lines.push(format!("node {}: {state}", node.id));
     }
     lines
 }

@@ -114,7 +114,11 @@ impl ControlServer {
             router = router.route(question.path(), get(answer));
         }
         let router = router
-            .fallback(async || ApiError::not_found("/test/openapi.json lists the paths"))
+            .fallback(async || {
+                let message =
+                    "the control URL ends in /test, and /test/openapi.json lists the paths";
+                ApiError::not_found(message)
+            })
             .method_not_allowed_fallback(async || {
                 let message = "/test/openapi.json lists the methods of each path";
                 ApiError::new(StatusCode::METHOD_NOT_ALLOWED, "wrong_method", message)

@@ -18,9 +18,9 @@ const GROUPS_MAX: usize = 10;
 /// The most lines about the partitions and topics of one group.
 const DETAILS_MAX: usize = 6;
 
-const SKIPPING_HINT: &str = "A consumer skips earlier records unless it has a committed offset or \
-                             auto.offset.reset=earliest. Wait until its group is stable, and then \
-                             write.";
+const SKIPPING_HINT: &str = "A group skips the records before its start. A new one starts at the \
+                             end, unless auto.offset.reset (of a share group: \
+                             share.auto.offset.reset) is earliest.";
 
 /// The progress of a group in one partition.
 struct Progress {
@@ -93,8 +93,12 @@ async fn details(cluster: &Cluster, summary: &GroupSummary) -> Result<Details, P
         let commits = commits(cluster, &summary.group, &partitions).await?;
         let mut is_empty = true;
         for partition in &partitions {
-            let starts = starts.remove(&partition.key()).unwrap_or_default();
+            let mut starts = starts.remove(&partition.key()).unwrap_or_default();
             let committed = commits.get(&partition.name).copied();
+            // A share group that has got no record is still at its start.
+            if starts.is_empty() && !summary.share_partitions.is_empty() {
+                starts.extend(committed);
+            }
             let found = cluster.on_leader(partition, move |it| progress(it, starts, committed));
             // The section on topics names the partitions that cannot be read.
             let Some(found) = found.await.transpose() else {
@@ -159,7 +163,7 @@ impl Progress {
             let offsets = Vec::from_iter(self.starts.iter().map(i64::to_string));
             let mut start = format!("started at offset {}", offsets.join(" or "));
             if self.skipped > 0 {
-                start += &format!(" and skipped {}", records(self.skipped));
+                start += &format!(" after {}", records(self.skipped));
             }
             facts.push(start);
         }

@@ -3,9 +3,11 @@
 //! - `topics`: the number of records in each topic.
 //! - `groups`: where each group has started, and its lag.
 //! - `refusals`: the requests that got an error.
+//! - `remarks`: stopped nodes, the clock, and other states of the whole cluster.
 
 pub(super) mod groups;
 pub(super) mod refusals;
+pub(super) mod remarks;
 pub(super) mod topics;
 
 use barnabas_base::units::counted;

@@ -25,6 +25,13 @@ const ROUTINE: [ErrorCode; 7] = [
     ErrorCode::RebalanceInProgress,
 ];
 
+/// The errors after which a client repeats its request in an older form.
+const FALLBACKS: [(&str, ErrorCode); 2] = [
+    ("ApiVersions", ErrorCode::UnsupportedVersion),
+    ("ConsumerGroupDescribe", ErrorCode::GroupIdNotFound),
+];
+const TOPIC_LOOKUPS: [&str; 3] = ["DescribeConfigs", "DescribeTopicPartitions", "Metadata"];
+
 #[derive(Default)]
 struct Repetitions {
     count: usize,
@@ -79,17 +86,13 @@ fn describe(entry: &Entry, image: Option<&MetadataImage>) -> Option<String> {
 }
 
 fn is_routine(error: ErrorCode, entry: &Entry, image: Option<&MetadataImage>) -> bool {
-    let api = entry.request.api;
-    if error == ErrorCode::UnknownTopicOrPartition && api == "Metadata" {
-        // The request that makes the cluster create a topic gets this error too.
-        let mut topics = entry
-            .request
-            .parts
-            .iter()
-            .filter_map(|it| it.topic.as_ref());
+    let request = &entry.request;
+    if error == ErrorCode::UnknownTopicOrPartition && TOPIC_LOOKUPS.contains(&request.api) {
+        // Clients look for a topic before they create it, or before the cluster does.
+        let mut topics = request.parts.iter().filter_map(|it| it.topic.as_ref());
         return image.is_some_and(|image| topics.all(|it| image.topics.topic_id(it).is_some()));
     }
-    ROUTINE.contains(&error) || (error == ErrorCode::UnsupportedVersion && api == "ApiVersions")
+    ROUTINE.contains(&error) || FALLBACKS.contains(&(request.api, error))
 }
 
 /// The groups, topics and transactions of a request.

@@ -32,8 +32,11 @@ use barnabas_os::clock;
 use barnabas_os::per_worker::WorkerRef;
 use barnabas_protocol::error::ErrorCode;
 
-/// Executes a request under the rules. A request that is malformed or comes from a follower goes to
-/// the handler `exempt` instead, and is not written into the journal.
+/// The client id with which a test package checks the address of the cluster.
+pub const PROBE_CLIENT: &str = "barnabas-probe";
+
+/// Executes a request under the rules. A request that is malformed, or comes from a follower or a
+/// test package, goes to the handler `exempt` instead, and is not written into the journal.
 pub fn intercept(
     controls: &Arc<BrokerControls>,
     api: ClientApi,
@@ -42,7 +45,8 @@ pub fn intercept(
     exempt: fn(RequestContext, ReceivedRequest) -> ReplyFuture,
 ) -> ReplyFuture {
     let decoded = (api.decode)(&call, ctx.version);
-    let Some(mut request) = decoded.filter(|request| !request.is_replication()) else {
+    let is_probe = ctx.client_id.as_deref() == Some(PROBE_CLIENT);
+    let Some(mut request) = decoded.filter(|it| !is_probe && !it.is_replication()) else {
         return exempt(ctx, call);
     };
     let mut execution = Execution::of_request(&ctx, &call);

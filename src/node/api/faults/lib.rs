@@ -46,5 +46,5 @@ pub mod table;
 pub use self::client_apis::client_api;
 pub use self::controls::BrokerControls;
 pub use self::controls::RequestControls;
-pub use self::intercept::intercept;
+pub use self::intercept::{PROBE_CLIENT, intercept};
 pub use self::observe::{existing_partitions, is_in_log};

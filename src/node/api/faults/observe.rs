@@ -16,6 +16,8 @@ use super::selection::Part;
 use barnabas_api_common::context::RequestContext;
 use barnabas_base::TopicId;
 use barnabas_metadata::image::MetadataImage;
+use barnabas_protocol::messages::share_fetch::ShareFetchRequest;
+use barnabas_protocol::share_fetch_frame::ShareFetchFrame;
 use barnabas_protocol::subscription::{Assignment, NamedPartitions, Subscription};
 use barnabas_replica::partition::Partition;
 
@@ -29,6 +31,8 @@ pub(super) enum Awaited {
     Assignment(GroupMember),
     /// The response has the offsets that the client has looked up in these partitions.
     Offsets(Vec<PartitionId>),
+    /// The response may deliver records to this share group.
+    Deliveries(Arc<str>),
 }
 
 impl Positions {
@@ -59,6 +63,8 @@ impl Positions {
             if self.is_starting(client_of(ctx)) {
                 fetch.max_wait_ms = fetch.max_wait_ms.min(STARTING_WAIT_MS);
             }
+        } else if request.is::<ShareFetchRequest>() {
+            return parts.first()?.group.clone().map(Awaited::Deliveries);
         } else if request.is::<ListOffsetsRequest>() {
             return Some(Awaited::Offsets(partitions.collect()));
         } else if request.is::<OffsetFetchRequest>() {
@@ -120,6 +126,17 @@ impl Positions {
                 partitions
                     .into_iter()
                     .for_each(|it| self.looked_up(it, &connection_of(ctx)));
+            }
+            Awaited::Deliveries(group) => {
+                let frame = response.downcast_ref::<ShareFetchFrame>();
+                for topic in frame.iter().flat_map(|it| &it.response.responses) {
+                    for data in &topic.partitions {
+                        let partition = (topic.topic_id, data.partition_index);
+                        for acquired in &data.acquired_records {
+                            self.delivered(&group, partition, acquired.first_offset);
+                        }
+                    }
+                }
             }
             Awaited::Assignment(mut member) => {
                 if let Some(sync) = response.downcast_ref::<SyncGroupResponse>()

@@ -16,7 +16,7 @@ use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 
-use super::start_offsets::StartOffsets;
+use super::start_offsets::{Fetch, StartOffsets};
 use barnabas_base::TopicId;
 use barnabas_os::clock;
 
@@ -115,10 +115,13 @@ impl Positions {
         self.starts.lock().of(group)
     }
 
-    /// Forgets the members and the start offsets of all other groups.
-    pub fn retain_groups(&self, keeps: impl Fn(&Arc<str>) -> bool) {
-        self.retain(|member, _| keeps(&member.group));
-        self.starts.lock().retain_groups(keeps);
+    pub fn retain_start_offsets(&self, keeps: impl Fn(&Arc<str>, &PartitionId) -> bool) {
+        self.starts.lock().retain(keeps);
+    }
+
+    /// Records that a share group has got the record at this offset.
+    pub(super) fn delivered(&self, group: &Arc<str>, partition: PartitionId, offset: i64) {
+        self.starts.lock().add_delivery(group, partition, offset);
     }
 
     /// Forgets the partitions of a member, except for those that it keeps.
@@ -201,17 +204,22 @@ impl Positions {
         client: &str,
         connection: &Connection,
     ) {
+        let fetch = offset.map(|offset| Fetch {
+            partition,
+            offset,
+            connection,
+        });
         let mut all = self.readers.lock();
         let readers = all.entry(partition).or_default();
         let known = readers.take_fetcher(connection);
         let may_use = |owner: &Owner| known.as_ref().is_none_or(|it| owner.may_use(&it.groups));
         let owners = readers.owners_with(client).filter(|it| may_use(it));
-        let groups = if known.as_ref().is_none_or(|it| it.has_looked_up) {
+        let groups: Vec<Arc<str>> = if known.as_ref().is_none_or(|it| it.has_looked_up) {
             let started = count_start(owners.collect());
-            if let Some(offset) = offset {
+            if let Some(fetch) = &fetch {
                 let mut starts = self.starts.lock();
                 for owner in &started {
-                    starts.add(&owner.member.group, partition, offset, owner.is_certain);
+                    starts.add(&owner.member.group, fetch, owner.is_certain);
                 }
             }
             started.iter().map(|it| it.member.group.clone()).collect()
@@ -219,6 +227,10 @@ impl Positions {
             owners.for_each(|it| it.is_active = true);
             known.map(|it| it.groups).unwrap_or_default()
         };
+        if let Some(fetch) = &fetch {
+            let mut starts = self.starts.lock();
+            groups.iter().for_each(|it| starts.follow_seek(it, fetch));
+        }
         readers.fetching.push(Fetcher {
             connection: connection.clone(),
             groups,
@@ -469,9 +481,24 @@ mod tests {
         assert_eq!(start_offsets(&positions, "billing"), [1]);
         assert_eq!(start_offsets(&positions, "shipping"), [2]);
 
-        positions.retain_groups(|it| &**it == "shipping");
+        positions.retain_start_offsets(|group, _| &**group == "shipping");
         assert!(start_offsets(&positions, "billing").is_empty());
         assert_eq!(start_offsets(&positions, "shipping"), [2]);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn only_a_seek_of_its_own_consumer_moves_the_start_of_a_group_back() {
+        let positions = Positions::default();
+        let (_open, own) = connect();
+        let (_also_open, other) = connect();
+        assigned(&positions, "billing");
+        positions.fetched(ORDERS, Some(5), CLIENT, &own);
+        for (connection, offset, start) in
+            [(&other, 0, 5), (&other, 1, 5), (&own, 7, 5), (&own, 2, 2)]
+        {
+            positions.fetched(ORDERS, Some(offset), CLIENT, connection);
+            assert_eq!(start_offsets(&positions, "billing"), [start]);
+        }
     }
 
     #[tokio::test(start_paused = true)]

@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use super::positions::PartitionId;
+use super::positions::{Connection, PartitionId};
 
 /// The most partitions of all groups together. Further ones get no start offset.
 const ENTRIES_MAX: usize = 100_000;
@@ -22,26 +22,46 @@ struct Start {
     /// Whether the group's first fetch is among the candidates. Later fetches are then those after
     /// a rebalance.
     is_complete: bool,
+    /// The connection of the last of these fetches.
+    connection: Option<Connection>,
+}
+
+/// A consumer's fetch from one partition.
+pub(super) struct Fetch<'a> {
+    pub(super) partition: PartitionId,
+    pub(super) offset: i64,
+    pub(super) connection: &'a Connection,
 }
 
 impl StartOffsets {
     /// Records a fetch that may be the first of a group. `is_complete` is whether that first fetch
     /// has surely arrived by now.
-    pub(super) fn add(
-        &mut self,
-        group: &Arc<str>,
-        partition: PartitionId,
-        offset: i64,
-        is_complete: bool,
-    ) {
-        let key = (group.clone(), partition);
-        if self.0.len() >= ENTRIES_MAX && !self.0.contains_key(&key) {
-            return;
-        }
-        let start = self.0.entry(key).or_default();
-        if !start.is_complete && start.candidates.len() < CANDIDATES_MAX {
-            start.candidates.insert(offset);
+    pub(super) fn add(&mut self, group: &Arc<str>, fetch: &Fetch<'_>, is_complete: bool) {
+        if let Some(start) = self.entry(group, fetch.partition)
+            && !start.is_complete
+            && start.candidates.len() < CANDIDATES_MAX
+        {
+            start.candidates.insert(fetch.offset);
             start.is_complete = is_complete;
+            start.connection = Some(fetch.connection.clone());
+        }
+    }
+
+    /// Moves the start of a group back if the consumer that has set it seeks to earlier records.
+    pub(super) fn follow_seek(&mut self, group: &Arc<str>, fetch: &Fetch<'_>) {
+        let Some(start) = self.0.get_mut(&(group.clone(), fetch.partition)) else {
+            return;
+        };
+        let connection = start.connection.as_ref();
+        if start.candidates.len() == 1 && connection.is_some_and(|it| it.ptr_eq(fetch.connection)) {
+            start.lower_to(fetch.offset);
+        }
+    }
+
+    /// Records that a share group has got the record at this offset.
+    pub(super) fn add_delivery(&mut self, group: &Arc<str>, partition: PartitionId, offset: i64) {
+        if let Some(start) = self.entry(group, partition) {
+            start.lower_to(offset);
         }
     }
 
@@ -52,7 +72,22 @@ impl StartOffsets {
             .collect()
     }
 
-    pub(super) fn retain_groups(&mut self, keeps: impl Fn(&Arc<str>) -> bool) {
-        self.0.retain(|(group, _), _| keeps(group));
+    pub(super) fn retain(&mut self, keeps: impl Fn(&Arc<str>, &PartitionId) -> bool) {
+        self.0.retain(|(group, it), _| keeps(group, it));
+    }
+
+    /// Returns `None` if there is no room for a new entry.
+    fn entry(&mut self, group: &Arc<str>, partition: PartitionId) -> Option<&mut Start> {
+        let key = (group.clone(), partition);
+        let has_room = self.0.len() < ENTRIES_MAX || self.0.contains_key(&key);
+        has_room.then(|| self.0.entry(key).or_default())
+    }
+}
+
+impl Start {
+    fn lower_to(&mut self, offset: i64) {
+        if self.candidates.first().is_none_or(|it| offset < *it) {
+            self.candidates = BTreeSet::from([offset]);
+        }
     }
 }
