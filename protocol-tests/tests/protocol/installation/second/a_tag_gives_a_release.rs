@@ -105,6 +105,9 @@ fn a_release_adds_the_tags_for_go_and_maven_and_keeps_existing_notes() {
     ] {
         assert!(calls.contains(expected), "{expected}\n{calls}");
     }
+    // GitHub may refuse a tag, and nothing must be published then.
+    let (before_image, _) = calls.split_once("docker ").unwrap();
+    assert_eq!(before_image.matches("ref=refs/tags/").count(), 2, "{calls}");
 }
 
 #[test]
