@@ -122,7 +122,10 @@ func open(settings Settings, isForOneTest bool) (*Server, error) {
 		server.ControlURL = lines.values["CONTROL_URL"]
 	}
 	openServers.Store(server, true)
-	if err := server.setAddresses(lines); err != nil {
+	if err = server.setAddresses(lines); err == nil {
+		err = checkAddress(server.Brokers[0], lines)
+	}
+	if err != nil {
 		server.Close()
 		return nil, err
 	}
@@ -162,7 +165,9 @@ func (s *Server) forTest(t testing.TB, logStart int) *Cluster {
 }
 
 // deadlineOf returns the time of `go test -timeout`. A benchmark has none.
-func deadlineOf(t testing.TB) (time.Time, bool) {
+func deadlineOf(t testing.TB) (deadline time.Time, ok bool) {
+	// Within synctest.Test, Deadline panics.
+	defer func() { recover() }()
 	if test, ok := t.(interface{ Deadline() (time.Time, bool) }); ok {
 		return test.Deadline()
 	}

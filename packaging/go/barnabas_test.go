@@ -81,6 +81,18 @@ func TestResetsBetweenSubtests(t *testing.T) {
 	}
 }
 
+func TestATurnNeedsNoGoroutine(t *testing.T) {
+	Start(t, Settings{}).Use(t)
+	stacks := make([]byte, 1<<20)
+	// The connections of earlier tests end soon.
+	for end := time.Now().Add(30 * time.Second); time.Now().Before(end); time.Sleep(10 * time.Millisecond) {
+		if !strings.Contains(string(stacks[:runtime.Stack(stacks, true)]), "net/http") {
+			return
+		}
+	}
+	t.Error(string(stacks))
+}
+
 func TestAServerOutlivesItsLastReference(t *testing.T) {
 	server, err := NewServer(Settings{})
 	if err != nil {

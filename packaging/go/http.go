@@ -1,10 +1,12 @@
 package barnabas
 
 import (
+	"bufio"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
+	"net"
 	"net/http"
 	"strings"
 	"time"
@@ -22,61 +24,96 @@ type object = map[string]any
 type lease struct {
 	controlURL string
 	id         string
-	response   io.Closer
+	connection net.Conn
 	printed    printed
 }
 
+// takeLease uses a plain connection. That of an http.Client would have goroutines, which a test may check for leaks.
 func takeLease(controlURL string, purpose object) (*lease, error) {
 	body, err := json.Marshal(purpose)
 	if err != nil {
 		return nil, err
 	}
-	response, err := send(client, "POST", controlURL, "/leases", string(body))
+	request, err := newRequest("POST", controlURL+"/leases", string(body))
 	if err != nil {
 		return nil, err
 	}
-	lines := readLines(response, "LEASE")
-	id := lines.values["LEASE"]
-	if id == "" {
-		response.Close()
-		return nil, errors.New("POST /leases: the response has no lease")
+	if request.URL.Scheme != "http" {
+		return nil, errors.New("a control URL looks like http://127.0.0.1:9404/test")
 	}
-	return &lease{controlURL: controlURL, id: id, response: response, printed: lines}, nil
+	address := request.URL.Host
+	if request.URL.Port() == "" {
+		address += ":80"
+	}
+	connection, err := net.Dial("tcp", address)
+	if err != nil {
+		return nil, err
+	}
+	lines, err := readLease(connection, request)
+	if err != nil {
+		connection.Close()
+		return nil, fmt.Errorf("POST /leases: %w", err)
+	}
+	return &lease{controlURL: controlURL, id: lines.values["LEASE"], connection: connection, printed: lines}, nil
+}
+
+func readLease(connection net.Conn, request *http.Request) (printed, error) {
+	if err := request.Write(connection); err != nil {
+		return printed{}, err
+	}
+	response, err := http.ReadResponse(bufio.NewReader(connection), request)
+	if err != nil {
+		return printed{}, err
+	}
+	if err := refusalOf(response); err != nil {
+		return printed{}, err
+	}
+	lines := readLines(response.Body, "LEASE")
+	if lines.values["LEASE"] == "" {
+		return printed{}, errors.New("the response has no lease")
+	}
+	return lines, nil
 }
 
 func (l *lease) release() {
 	// Closing the connection would end the lease too, but possibly after the next one has begun. If the call fails,
 	// the cluster is gone.
 	fetch(cleanUpClient, "DELETE", l.controlURL, "/leases/"+l.id, "")
-	l.response.Close()
+	l.connection.Close()
 }
 
-// fetch returns the whole body of a successful call.
+// fetch returns the body of a successful call.
 func fetch(client *http.Client, method, controlURL, path, body string) (string, error) {
-	response, err := send(client, method, controlURL, path, body)
+	request, err := newRequest(method, controlURL+path, body)
 	if err != nil {
 		return "", err
 	}
-	defer response.Close()
-	text, err := io.ReadAll(response)
+	response, err := client.Do(request)
+	if err != nil {
+		return "", err
+	}
+	defer response.Body.Close()
+	if err := refusalOf(response); err != nil {
+		return "", fmt.Errorf("%s %s: %w", method, path, err)
+	}
+	text, err := io.ReadAll(response.Body)
 	return string(text), err
 }
 
-// send returns the open body of a successful call.
-func send(client *http.Client, method, controlURL, path, body string) (io.ReadCloser, error) {
-	request, err := http.NewRequest(method, controlURL+path, strings.NewReader(body))
+func newRequest(method, url, body string) (*http.Request, error) {
+	request, err := http.NewRequest(method, url, strings.NewReader(body))
 	if err != nil {
 		return nil, err
 	}
 	request.Header.Set("Content-Type", "application/json")
-	response, err := client.Do(request)
-	if err != nil {
-		return nil, err
+	return request, nil
+}
+
+// refusalOf returns the body of a response as an error, unless the call has succeeded.
+func refusalOf(response *http.Response) error {
+	if response.StatusCode < 300 {
+		return nil
 	}
-	if response.StatusCode >= 300 {
-		defer response.Body.Close()
-		text, _ := io.ReadAll(response.Body)
-		return nil, fmt.Errorf("%s %s: %s", method, path, strings.TrimSpace(string(text)))
-	}
-	return response.Body, nil
+	text, _ := io.ReadAll(response.Body)
+	return errors.New(strings.TrimSpace(string(text)))
 }

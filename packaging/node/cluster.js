@@ -4,7 +4,7 @@
 const querystring = require("node:querystring");
 const { call, fetchReport, takeLease } = require("./control");
 const { hasTurnThroughHooks } = require("./hooks");
-const { settleAbandoned, supervise } = require("./supervise");
+const { settleAbandoned, supervise, whenAborted } = require("./supervise");
 
 /** @typedef {import("./types").Barnabas} Barnabas */
 
@@ -24,6 +24,8 @@ function createCluster({ controlUrl, variables, readLog, close }) {
   const waitFor = (condition, { timeoutMs, ...rest } = {}) =>
     post("/wait", { ...condition, ...rest, timeout_ms: timeoutMs });
   const within = variables.LEASE ? Number(variables.LEASE) : undefined;
+  /** @type {Promise<unknown>} */
+  let lastRequest = Promise.resolve();
   /** @type {Barnabas} */
   const cluster = {
     bootstrapServers: variables.BOOTSTRAP_SERVERS,
@@ -42,10 +44,15 @@ function createCluster({ controlUrl, variables, readLog, close }) {
     async run(test, { signal } = {}) {
       if (hasTurnThroughHooks(cluster)) return test(cluster);
       /** @param {AbortSignal} aborted */
-      const begin = async (aborted) => ({ cluster, ...(await cluster.beginTest({ signal: aborted })) });
+      const begin = async (aborted) => ({ cluster, turn: await cluster.beginTest({ signal: aborted }) });
       return supervise(begin, test, signal);
     },
-    beginTest: ({ signal } = {}) => beginTest(cluster, within, signal),
+    beginTest({ signal } = {}) {
+      // Calls get their turns in their order, and any number of them need only one waiting connection.
+      const request = Promise.race([lastRequest, whenAborted(signal)]).then(() => beginTest(cluster, within, signal));
+      lastRequest = Promise.allSettled([lastRequest, request]).then(() => {});
+      return request;
+    },
     resetRecords: () => post("/reset", { mode: "records" }),
     reset: () => post("/reset"),
     waitForStable: (group, wait) => waitFor({ for: "stable", group }, wait),

@@ -3,7 +3,9 @@
 
 const { Buffer } = require("node:buffer");
 const http = require("node:http");
+const net = require("node:net");
 const { text } = require("node:stream/consumers");
+const { URL } = require("node:url");
 const { readVariables } = require("./variables");
 
 const REPORT_TIMEOUT_MS = 20_000;
@@ -41,24 +43,40 @@ async function fetchReport(controlUrl) {
  * @param {AbortSignal} [signal]
  */
 async function takeLease(controlUrl, body, signal) {
-  const url = `${controlUrl}/leases`;
-  const response = await send("POST", url, { body, signal });
-  const stopWaiting = () => response.destroy();
+  if (signal?.aborted) throw signal.reason;
+  const url = new URL(`${controlUrl}/leases`);
+  const json = JSON.stringify(body);
+  // Recorders of HTTP calls would wait for the end of this response, so it uses a plain socket. HTTP/1.0 has no chunks.
+  const socket = connectTo(url);
+  const headers = `Host: ${url.host}\r\nContent-Type: application/json\r\nContent-Length: ${Buffer.byteLength(json)}`;
+  socket.write(`POST ${url.pathname} HTTP/1.0\r\n${headers}\r\n\r\n${json}`);
+  let response = "";
+  socket.on("data", (chunk) => (response += chunk));
+  const stopWaiting = () => socket.destroy(signal?.reason);
   signal?.addEventListener("abort", stopWaiting);
-  const variables = await readVariables(response, "LEASE");
+  const variables = await readVariables(socket, "LEASE");
   signal?.removeEventListener("abort", stopWaiting);
-  if (!variables.LEASE) throw signal?.reason ?? new Error(`POST ${url}: the response ended without a lease`);
-  response.socket.unref();
+  if (!variables.LEASE) {
+    const [, refusal] = response.split("\r\n\r\n");
+    if (refusal && !socket.errored) throw new Refusal(`POST ${url}: ${refusal.trim()}`);
+    throw socket.errored ?? new Error(`POST ${url}: the response ended without a lease`);
+  }
+  socket.unref();
 
   async function release() {
-    if (response.destroyed) return;
+    if (socket.destroyed) return;
     // The cluster may be gone, and closing the connection releases the lease too, only later.
     await send("DELETE", `${url}/${variables.LEASE}`, { timeoutMs: RELEASE_TIMEOUT_MS })
       .then(text)
       .catch(() => {});
-    response.destroy();
+    socket.destroy();
   }
   return { variables, release };
+}
+
+/** @param {URL} url */
+function connectTo({ hostname, port }) {
+  return net.connect(Number(port || 80), hostname.replace(/^\[|\]$/g, ""));
 }
 
 /**
@@ -66,22 +84,19 @@ async function takeLease(controlUrl, body, signal) {
  * neither.
  * @param {string} method
  * @param {string} url
- * @param {{ body?: object, signal?: AbortSignal, timeoutMs?: number }} options
+ * @param {{ body?: object, timeoutMs?: number }} options
  */
-async function send(method, url, { body = {}, signal, timeoutMs } = {}) {
-  if (signal?.aborted) throw signal.reason;
+async function send(method, url, { body = {}, timeoutMs } = {}) {
   const json = JSON.stringify(body);
   const headers = { "Content-Type": "application/json", "Content-Length": Buffer.byteLength(json) };
   const request = http.request(url, { method, headers, agent: false, timeout: timeoutMs });
   request.on("timeout", () => request.destroy(new Error(`${method} ${url}: no response in ${timeoutMs} ms`)));
-  const stopWaiting = () => request.destroy(signal?.reason);
-  signal?.addEventListener("abort", stopWaiting);
   /** @type {http.IncomingMessage} */
   const response = await new Promise((resolve, reject) => {
     request.on("response", resolve).on("error", reject).end(json);
-  }).finally(() => signal?.removeEventListener("abort", stopWaiting));
+  });
   if (Number(response.statusCode) >= 300) throw new Refusal(`${method} ${url}: ${(await text(response)).trim()}`);
   return response;
 }
 
-module.exports = { Refusal, call, fetchAddresses, fetchReport, takeLease };
+module.exports = { Refusal, call, connectTo, fetchAddresses, fetchReport, takeLease };

@@ -60,7 +60,7 @@ function holdTurn(cluster, test) {
       return new Promise((resolve) => (pass = () => resolve(undefined)));
     }
     /** @param {AbortSignal} signal */
-    const begin = async (signal) => ({ cluster, ...(await cluster.beginTest({ signal })) });
+    const begin = async (signal) => ({ cluster, turn: await cluster.beginTest({ signal }) });
     ended = supervise(begin, hold, controller.signal, test)
       .catch(reject)
       .finally(() => holders.delete(holder));
@@ -71,7 +71,8 @@ function holdTurn(cluster, test) {
       setTimeout(end, OUTCOME_INTERVAL_MS).unref();
       return;
     }
-    if (pass && !test?.hasFailed()) pass();
+    // Without `pass`, the test is still waiting for its turn.
+    if (pass) pass();
     else controller.abort();
     await ended;
   }

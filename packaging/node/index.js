@@ -37,16 +37,15 @@ async function beginWithOwnCluster(words, signal) {
   const url = process.env.BARNABAS_CONTROL_URL;
   const backend = await (url ? attach(url, words, { test: true, signal }) : launch(words));
   const cluster = createCluster(backend);
-  return {
-    cluster,
+  /** @type {import("./types").Turn} */
+  const turn = {
     async end({ failed } = {}) {
-      try {
-        if (failed) await explainFailure(cluster, 0);
-      } finally {
-        await backend.close();
-      }
+      if (failed) await explainFailure(cluster, 0);
+      // The lease of an attached cluster is this test's turn.
+      if (url) await backend.close();
     },
   };
+  return { cluster, turn, close: backend.close };
 }
 
 module.exports = { connectBarnabas, startBarnabas, useBarnabas, withBarnabas };

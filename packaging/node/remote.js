@@ -2,6 +2,7 @@
 "use strict";
 
 const { Refusal, fetchAddresses, takeLease } = require("./control");
+const { checkAddress } = require("./probe");
 
 /**
  * Takes the place of `launch` if BARNABAS_CONTROL_URL is set. With `test`, it also waits for a test's turn.
@@ -14,10 +15,14 @@ async function attach(url, words, { test = false, signal } = {}) {
   const controlUrl = withoutTrailingSlash(url);
   try {
     const { variables, release } = await takeLease(controlUrl, { start: true, test, arguments: words }, signal);
+    await checkAddress(variables).catch(async (refusal) => {
+      await release();
+      throw refusal;
+    });
     return { controlUrl, variables, readLog: () => "", close: release };
   } catch (cause) {
     if (signal?.aborted) throw cause;
-    const problem = cause instanceof Refusal ? "which refuses these tests" : "where no cluster answers";
+    const problem = cause instanceof Refusal ? "which refuses the call" : "where no cluster answers";
     throw new Error(`BARNABAS_CONTROL_URL is ${url}, ${problem}: ${describe(cause)}`, { cause });
   }
 }

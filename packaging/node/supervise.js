@@ -1,7 +1,8 @@
 // Runs a test's function, and abandons it when the runner has given up on the test.
 //
 // A runner cannot stop a function that has timed out, so its promise may never settle. Only the runner's own state or
-// the user's signal ends the wait for it, never a clock. An abandoned call always rejects.
+// the user's signal shows that, never a clock. Without the user's signal, the function keeps its cluster and its
+// promise: it may be a fixture that serves later tests too.
 "use strict";
 
 // Fake timers replace the global functions, but not these.
@@ -11,9 +12,14 @@ const { currentTest, installRunnerHooks } = require("./runners");
 // Jest has neither a signal nor hooks for concurrent tests, so the state of tests is also read regularly.
 const CHECK_INTERVAL_MS = 50;
 
-/** @typedef {import("./types").Turn & { cluster: import("./types").Barnabas }} Begun */
+/**
+ * @typedef {object} Begun
+ * @property {import("./types").Barnabas} cluster
+ * @property {import("./types").Turn} turn Explains a failure, and lets the next test begin.
+ * @property {() => Promise<void>} [close] Ends a cluster that was started for this call.
+ */
 
-/** @type {Set<{ check(): void, signal: AbortSignal, result: Promise<unknown> }>} */
+/** @type {Set<{ check(): void, signal: AbortSignal, turnEnded: Promise<unknown> }>} */
 const openCalls = new Set();
 
 /**
@@ -38,49 +44,60 @@ async function supervise(begin, body, userSignal, test = currentTest()) {
   const timer = setInterval(check, CHECK_INTERVAL_MS);
   if (!test?.needsEventLoop) timer.unref();
   test?.onEnd?.(settleAbandoned);
-  const result = runUntilAborted(begin, body, controller.signal);
-  const call = { check, signal: controller.signal, result };
+  const turnEnded = runTurn(begin, body, { signal: controller.signal, userSignal, test });
+  const call = { check, signal: controller.signal, turnEnded };
   openCalls.add(call);
-  try {
-    return await result;
-  } finally {
+  const { result } = await turnEnded.finally(() => {
     openCalls.delete(call);
     clearInterval(timer);
     for (const signal of signals) signal?.removeEventListener("abort", check);
-  }
+  });
+  return result;
 }
 
 /**
+ * Returns when the turn has ended. The `result` of an abandoned function may settle later, or never.
  * @template T
  * @param {(signal: AbortSignal) => Promise<Begun>} begin
  * @param {import("./types").Test<T>} body
- * @param {AbortSignal} signal
+ * @param {{ signal: AbortSignal, userSignal?: AbortSignal, test?: import("./runners").RunnerTest }} watch
+ * @returns {Promise<{ result: Promise<T> }>}
  */
-async function runUntilAborted(begin, body, signal) {
-  const { cluster, end } = await begin(signal).catch((error) => {
+async function runTurn(begin, body, { signal, userSignal, test }) {
+  const { cluster, turn, close } = await begin(signal).catch((error) => {
     if (signal.aborted) console.error("The test ended while it waited for its turn on Barnabas.");
     throw error;
   });
-  let failed = true;
-  try {
-    if (signal.aborted) throw signal.reason;
-    /** @type {Promise<never>} */
-    const aborted = new Promise((_, reject) => signal.addEventListener("abort", () => reject(signal.reason)));
-    const value = await Promise.race([aborted, (async () => body(cluster))()]);
-    failed = false;
-    return value;
-  } finally {
-    await end({ failed });
-  }
+  const abandoned = whenAborted(signal).then(() => "abandoned");
+  const result = (async () => (signal.aborted ? Promise.reject(signal.reason) : body(cluster)))();
+  const settled = result.then(
+    () => "returned",
+    () => "thrown",
+  );
+  const outcome = await Promise.race([abandoned, settled]);
+  // The function of a fixture returns normally after its test has failed.
+  await turn.end({ failed: outcome !== "returned" || test?.hasFailed() });
+  if (outcome === "abandoned" && !userSignal?.aborted) return { result: result.finally(close) };
+  await close?.();
+  if (outcome === "abandoned") throw signal.reason;
+  return { result };
 }
 
-/** Waits until the calls of all failed tests have printed their report and released their cluster. */
+/** Waits until the calls of all failed tests have printed their report and ended their turn. */
 async function settleAbandoned() {
   const calls = [...openCalls];
   for (const call of calls) call.check();
-  await Promise.allSettled(calls.filter((it) => it.signal.aborted).map((it) => it.result));
+  await Promise.allSettled(calls.filter((it) => it.signal.aborted).map((it) => it.turnEnded));
+}
+
+/**
+ * Never settles for a signal that is missing or already aborted.
+ * @param {AbortSignal} [signal]
+ */
+function whenAborted(signal) {
+  return new Promise((resolve) => signal?.addEventListener("abort", resolve, { once: true }));
 }
 
 installRunnerHooks(settleAbandoned);
 
-module.exports = { settleAbandoned, supervise };
+module.exports = { settleAbandoned, supervise, whenAborted };

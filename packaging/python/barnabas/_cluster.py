@@ -14,6 +14,7 @@ from ._controls import Controls
 from ._errors import BarnabasError, BarnabasWarning
 from ._http import Lease, send
 from ._printed import Printed, read_lines
+from ._probe import check_address
 from ._process import Process
 
 if TYPE_CHECKING:
@@ -122,6 +123,11 @@ class Barnabas(Controls):
         self.control_url = url.rstrip("/")
         with _naming_failures(f"BARNABAS_CONTROL_URL={url}"):
             self._lease = Lease(self.control_url, start=True, test=self._is_for_one_test, arguments=arguments)
+            try:
+                check_address(self._lease.printed.values)
+            except BaseException:
+                self._lease.release()
+                raise
         return self._lease.printed
 
     def _set_addresses(self, printed: Printed) -> None:

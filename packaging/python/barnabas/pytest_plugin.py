@@ -48,6 +48,8 @@ def barnabas(request: pytest.FixtureRequest, barnabas_settings: dict[str, Any]) 
         yield request.getfixturevalue("shared_barnabas")
         return
     arguments, settings = (marker.args, marker.kwargs) if marker else ((), {})
+    if settings.keys() & {"reset", "keep_topics"}:
+        pytest.fail("reset and keep_topics are for shared_barnabas: set them in barnabas_settings", pytrace=False)
     with BarnabasForOneTest(*arguments, **{**barnabas_settings, **settings}) as cluster:
         request.node.stash[_USE] = _Use(cluster)
         yield cluster

@@ -9,9 +9,11 @@ import barnabas.junit.BarnabasTest;
 import java.util.List;
 import java.util.concurrent.CompletableFuture;
 import org.junit.jupiter.api.BeforeAll;
+import org.junit.jupiter.api.DynamicTest;
 import org.junit.jupiter.api.MethodOrderer;
 import org.junit.jupiter.api.Order;
 import org.junit.jupiter.api.Test;
+import org.junit.jupiter.api.TestFactory;
 import org.junit.jupiter.api.TestMethodOrder;
 import org.junit.jupiter.api.Timeout;
 import org.junit.jupiter.api.Timeout.ThreadMode;
@@ -64,8 +66,18 @@ final class FailureTest {
     static class OwnCluster {
         @Test
         @Timeout(1)
-        void isInterrupted(Barnabas cluster) throws InterruptedException {
-            Thread.sleep(600_000);
+        void isInterrupted(Barnabas cluster) {
+            long began = System.nanoTime();
+            try {
+                cluster.waitForStable("never");
+            } finally {
+                System.out.println("the wait was interrupted: " + (System.nanoTime() - began < 29e9));
+            }
+        }
+
+        @TestFactory
+        List<DynamicTest> makesTests(Barnabas cluster) {
+            return List.of(DynamicTest.dynamicTest("fails", () -> fail("on purpose")));
         }
     }
 

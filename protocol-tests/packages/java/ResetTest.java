@@ -35,9 +35,12 @@ abstract class ResetTest {
     }
 
     @BarnabasTest(topics = {"orders", "prices"}, reset = Reset.NONE)
-    static class None extends ResetTest {
+    static class None {
         @RepeatedTest(2)
-        void allTestsHaveTheRecords(Barnabas cluster) {
+        void testsShareAClusterWithoutASetUp(Barnabas cluster, RepetitionInfo test) throws Exception {
+            if (test.getCurrentRepetition() == 1) {
+                Records.write(cluster, "orders", "tea");
+            }
             assertEquals(List.of("tea"), Records.read(cluster, "orders"));
         }
     }

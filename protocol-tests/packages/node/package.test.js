@@ -3,6 +3,7 @@
 
 const assert = require("node:assert");
 const { writeFileSync } = require("node:fs");
+const http = require("node:http");
 const { setTimeout } = require("node:timers/promises");
 const { connectBarnabas, startBarnabas, withBarnabas } = require("barnabas");
 const { Kafka } = require("kafkajs");
@@ -100,6 +101,16 @@ const tests = {
     assert.match(await cluster.report(), /not available/);
     process.env.BARNABAS_CONTROL_URL = cluster.controlUrl;
     await assert.rejects(startBarnabas(), new RegExp(`BARNABAS_CONTROL_URL is ${cluster.controlUrl}, where no`));
+  },
+  async queue() {
+    const cluster = await startBarnabas();
+    // A recorder of HTTP calls would wait for the end of a lease.
+    const { request } = http;
+    http.request = (url, options) => (url.endsWith("/leases") ? assert.fail(url) : request(url, options));
+    const numbers = [...Array(300).keys()];
+    const order = [];
+    await Promise.all(numbers.map((it) => cluster.run(() => order.push(it))));
+    assert.deepEqual(order, numbers);
   },
   async attached() {
     await assert.rejects(startBarnabas({ nodes: 3 }), /BARNABAS_CONTROL_URL .* refuses/);

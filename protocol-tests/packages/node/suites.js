@@ -57,9 +57,7 @@ module.exports = ({ startBarnabas, useBarnabas, withBarnabas }, runner) => {
       describe("withBarnabas", () => {
         let abandoned;
         hangs("topic-of-own", (body) => withBarnabas((cluster) => body((abandoned = cluster))));
-        passes("its cluster ends", async () => {
-          while (abandoned && (await abandoned.report()).startsWith("Report")) await setTimeout(50);
-        });
+        passes("a fixture could still use its cluster", () => abandoned?.clearFaults());
         passes("an unknown option is a warning", () =>
           withBarnabas(() => {}, { options: { "auto.create.topic.enable": false } }),
         );

@@ -4,6 +4,7 @@ import java.util.Arrays;
 import java.util.Objects;
 import java.util.Optional;
 import java.util.stream.Stream;
+import org.junit.jupiter.api.extension.BeforeAllCallback;
 import org.junit.jupiter.api.extension.ExtendWith;
 import org.junit.jupiter.api.extension.ExtensionContext;
 import org.junit.jupiter.api.extension.ParameterContext;
@@ -16,7 +17,17 @@ import org.junit.platform.commons.support.AnnotationSupport;
  * <p>The cluster is in the store of that test or class, which closes it. JUnit does so by itself only from 5.13 on. A
  * cluster of Spring belongs to its application context, so it is never stored.
  */
-final class AnnotationExtension extends TurnCallbacks implements ParameterResolver {
+final class AnnotationExtension extends TurnCallbacks implements ParameterResolver, BeforeAllCallback {
+    /** Settings for the time between tests make sense only if these share a cluster. */
+    @Override
+    public void beforeAll(ExtensionContext container) {
+        BarnabasTest settings = settings(container);
+        boolean keepsRecords = settings.reset() == Reset.NONE || settings.keepTopics().length > 0;
+        if (keepsRecords && !usesSpring(container)) {
+            start(container);
+        }
+    }
+
     @Override
     public boolean supportsParameter(ParameterContext parameter, ExtensionContext context) {
         return parameter.getParameter().getType() == Barnabas.class

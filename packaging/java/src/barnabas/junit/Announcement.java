@@ -31,6 +31,10 @@ final class Announcement {
         return announcement;
     }
 
+    boolean has(String name) {
+        return values.containsKey(name);
+    }
+
     String required(String name) {
         String value = values.get(name);
         if (value == null) {

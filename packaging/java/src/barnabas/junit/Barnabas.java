@@ -96,27 +96,27 @@ public final class Barnabas implements AutoCloseable {
 
     /** Waits until the next record will reach the group. */
     public void waitForStable(String group) {
-        api.post("/wait", "{'for': 'stable', 'group': %s}", group);
+        api.waitFor("{'for': 'stable', 'group': %s}", group);
     }
 
     /** The same with exactly so many members. */
     public void waitForStable(String group, int members) {
-        api.post("/wait", "{'for': 'stable', 'group': %s, 'members': %s}", group, members);
+        api.waitFor("{'for': 'stable', 'group': %s, 'members': %s}", group, members);
     }
 
     /** Waits until the group has committed all records of the topics. */
     public void waitForConsumed(String group, String... topics) {
-        api.post("/wait", "{'for': 'consumed', 'group': %s, 'topics': %s}", group, topics);
+        api.waitFor("{'for': 'consumed', 'group': %s, 'topics': %s}", group, topics);
     }
 
     /** Waits until the topic has at least so many committed records. */
     public void waitForRecords(String topic, long count) {
-        api.post("/wait", "{'for': 'records', 'topic': %s, 'count': %s}", topic, count);
+        api.waitFor("{'for': 'records', 'topic': %s, 'count': %s}", topic, count);
     }
 
     /** Waits until a fault has affected so many requests. */
     public void waitForHits(long fault, long count) {
-        api.post("/wait", "{'for': 'hits', 'fault': %s, 'count': %s}", fault, count);
+        api.waitFor("{'for': 'hits', 'fault': %s, 'count': %s}", fault, count);
     }
 
     /** Injects a fault such as {@code {"match": {"api": "Produce"}, "disconnect": "after"}}, and returns its id. */

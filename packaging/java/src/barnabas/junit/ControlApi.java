@@ -10,6 +10,8 @@ import java.net.Proxy;
 import java.net.URI;
 import java.time.Duration;
 import java.util.Arrays;
+import java.util.concurrent.ExecutionException;
+import java.util.concurrent.FutureTask;
 
 /** HTTP calls of a cluster's control API. Each has its own connection. A failure is an IllegalStateException. */
 final class ControlApi {
@@ -40,6 +42,22 @@ final class ControlApi {
     /** Sends the result of {@link #json}. */
     void post(String path, String format, Object... values) {
         call("POST", path, json(format, values));
+    }
+
+    /** Sends a wait from another thread. A read from a socket would ignore the interrupt of a test's time-out. */
+    void waitFor(String format, Object... values) {
+        var wait = new FutureTask<>(() -> call("POST", "/wait", json(format, values)));
+        Thread thread = new Thread(wait, "barnabas-wait");
+        thread.setDaemon(true);
+        thread.start();
+        try {
+            wait.get();
+        } catch (ExecutionException failure) {
+            throw new IllegalStateException(failure.getCause().getMessage(), failure.getCause());
+        } catch (InterruptedException cause) {
+            Thread.currentThread().interrupt();
+            throw new IllegalStateException("POST /wait: the thread was interrupted", cause);
+        }
     }
 
     /** Returns the connection of a successful call, whose body is not read yet. */

@@ -34,6 +34,7 @@ final class Lease {
         var body = new BufferedReader(new InputStreamReader(connection.getInputStream(), UTF_8));
         var announcement = Announcement.read(body, "LEASE");
         announcement.printWarnings();
+        Probe.checkAddress(announcement);
         this.api = api;
         this.connection = connection;
         this.id = announcement.required("LEASE");
@@ -50,9 +51,15 @@ final class Lease {
         String request = ControlApi.json(format, isStart, isTest, within, words);
         Duration timeout = isTest ? ControlApi.NO_TIMEOUT : DevProcess.START_TIMEOUT;
         try {
-            var lease = new Lease(api, api.open("POST", "/leases", request, timeout));
-            OPEN.add(lease);
-            return lease;
+            HttpURLConnection connection = api.open("POST", "/leases", request, timeout);
+            try {
+                var lease = new Lease(api, connection);
+                OPEN.add(lease);
+                return lease;
+            } catch (IOException | RuntimeException failure) {
+                connection.disconnect();
+                throw failure;
+            }
         } catch (IOException cause) {
             throw api.failure("POST", "/leases", cause);
         }

@@ -19,16 +19,21 @@ public final class TestTurn {
     /** Lets the next test begin. After a failure, it first prints the test's part of the log, and the report. */
     public void end(boolean hasFailed) {
         if (hasFailed) {
-            explainFailure();
+            explainFailure(cluster);
         }
         if (lease != null) {
             lease.release();
         }
     }
 
-    void explainFailure() {
+    Barnabas cluster() {
+        return cluster;
+    }
+
+    /** Takes the cluster on which the test has run. */
+    void explainFailure(Barnabas used) {
         if (!isExplained.getAndSet(true)) {
-            cluster.printLogAndReport(logStart);
+            used.printLogAndReport(used == cluster ? logStart : 0);
         }
     }
 }

@@ -7,7 +7,9 @@ import org.junit.jupiter.api.extension.AfterAllCallback;
 import org.junit.jupiter.api.extension.AfterEachCallback;
 import org.junit.jupiter.api.extension.AfterTestExecutionCallback;
 import org.junit.jupiter.api.extension.BeforeEachCallback;
+import org.junit.jupiter.api.extension.DynamicTestInvocationContext;
 import org.junit.jupiter.api.extension.ExtensionContext;
+import org.junit.jupiter.api.extension.InvocationInterceptor;
 import org.junit.jupiter.api.extension.TestWatcher;
 import org.opentest4j.TestAbortedException;
 
@@ -17,7 +19,8 @@ import org.opentest4j.TestAbortedException;
  * <p>JUnit calls these methods outside of a test's time limit, so a turn also ends if the test's thread never returns.
  */
 abstract class TurnCallbacks
-    implements BeforeEachCallback, AfterTestExecutionCallback, AfterEachCallback, AfterAllCallback, TestWatcher {
+    implements BeforeEachCallback, AfterTestExecutionCallback, AfterEachCallback, AfterAllCallback, InvocationInterceptor,
+        TestWatcher {
 
     /** The ids of tests whose report is printed. A test's store is already closed when {@link #testFailed} is called. */
     private final Set<String> explainedTests = ConcurrentHashMap.newKeySet();
@@ -40,7 +43,22 @@ abstract class TurnCallbacks
     @Override
     public void afterTestExecution(ExtensionContext test) {
         if (hasFailed(test) && store(test).get(TestTurn.class) instanceof TestTurn turn) {
-            turn.explainFailure();
+            // With @DirtiesContext, Spring may have replaced the cluster since the turn began.
+            turn.explainFailure(runningCluster(test).orElse(turn.cluster()));
+        }
+    }
+
+    /** The failure of a dynamic test is none of its factory, which has the turn. */
+    @Override
+    public void interceptDynamicTest(Invocation<Void> invocation, DynamicTestInvocationContext dynamic, ExtensionContext test)
+        throws Throwable {
+        try {
+            invocation.proceed();
+        } catch (Throwable failure) {
+            if (!(failure instanceof TestAbortedException) && store(test).get(TestTurn.class) instanceof TestTurn turn) {
+                turn.explainFailure(turn.cluster());
+            }
+            throw failure;
         }
     }
 

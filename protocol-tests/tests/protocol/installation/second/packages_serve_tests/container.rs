@@ -1,10 +1,11 @@
 //! `barnabas dev` in a container, to which the packages attach.
 
 use protocol_tests::containers::{Container, docker, image_under_test};
+use protocol_tests::dev::DevCluster;
 use protocol_tests::health::HttpServer;
 use serde_json::json;
 
-use super::project::LIMIT;
+use super::project::{LIMIT, Project};
 
 pub(super) struct DevContainer {
     _container: Container,
@@ -50,4 +51,16 @@ impl DevContainer {
         let url = &self.control_url;
         format!("export BARNABAS_CONTROL_URL={url} BARNABAS_BINARY=/missing")
     }
+}
+
+/// Checks that the tests of a command refuse a cluster whose advertised port is that of another, as
+/// when a container publishes its port under a new number.
+#[track_caller]
+pub(super) fn check_refusal_of_a_foreign_port(project: &Project, command: &str) {
+    let attached = DevCluster::start(1);
+    let other = DevCluster::start(1);
+    attached.post("/advertised", json!({"ports": [other.port(1)]}));
+    let url = &attached.url;
+    let text = project.run_failing(&format!("export BARNABAS_CONTROL_URL={url}; {command}"));
+    assert!(text.contains("another cluster answers at"), "{text}");
 }

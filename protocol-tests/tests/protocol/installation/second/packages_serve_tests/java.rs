@@ -10,7 +10,7 @@ use protocol_tests::process::RunningProgram;
 use protocol_tests::skip_unless_barnabas;
 use protocol_tests::wait::wait_until;
 
-use super::container::DevContainer;
+use super::container::{DevContainer, check_refusal_of_a_foreign_port};
 use super::project::{LIMIT, Project};
 
 const JAVA: &str = r#"java -XX:TieredStopAtLevel=1 -XX:+UseSerialGC -Djava.io.tmpdir="$TMPDIR""#;
@@ -145,12 +145,13 @@ fn check_failures_in_junit(project: &Project) {
     let classes = "$(printf -- '-c FailureTest$%s ' SharedCluster OwnCluster SetUp Constructor)";
     let output = project.run_failing(&junit("junit-example", classes));
     assert_contains(&output, " 1 tests successful");
-    assert_contains(&output, " 5 tests failed");
+    assert_contains(&output, " 6 tests failed");
+    assert_contains(&output, "the wait was interrupted: true");
     assert_reports(
         &output,
         &[
             ("of-shared-cluster", 3),
-            ("of-own-cluster", 1),
+            ("of-own-cluster", 2),
             ("of-before-all", 1),
             ("of-constructor", 1),
         ],
@@ -219,6 +220,7 @@ fn java_tests_attach_to_a_container() {
         "Cannot attach to the cluster of BARNABAS_CONTROL_URL=",
     );
     assert_contains(&output, "--first-node-id");
+    check_refusal_of_a_foreign_port(&project, &junit("junit-example", "-c GreetingsTest"));
 }
 
 mod release {

@@ -7,7 +7,7 @@ use protocol_tests::process::RunningProgram;
 use protocol_tests::skip_unless_barnabas;
 use protocol_tests::wait::wait_until;
 
-use super::container::DevContainer;
+use super::container::{DevContainer, check_refusal_of_a_foreign_port};
 use super::project::{LIMIT, Project};
 
 #[test]
@@ -30,6 +30,7 @@ fn node_tests_choose_their_reset_passwords_and_node_ids() {
         "keptTopics",
         "passwordVariable",
         "nodeIds",
+        "queue",
     ] {
         project.run(&format!("node package.test.js {case}"));
     }
@@ -120,6 +121,7 @@ fn node_tests_attach_to_a_container() {
     let text = project.run_failing(&format!("{variables}; node package.test.js failure"));
     assert!(text.contains("Report of Barnabas"), "{text}");
     assert!(!text.contains("Log of Barnabas"), "{text}");
+    check_refusal_of_a_foreign_port(&project, "node --test greetings.test.js");
 }
 
 mod release {

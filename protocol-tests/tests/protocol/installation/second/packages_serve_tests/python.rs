@@ -4,7 +4,7 @@ use std::fs;
 
 use protocol_tests::skip_unless_barnabas;
 
-use super::container::DevContainer;
+use super::container::{DevContainer, check_refusal_of_a_foreign_port};
 use super::project::Project;
 use crate::installation::source;
 
@@ -64,8 +64,8 @@ Topics:
   greetings: 1 record in 1 partition
 Groups:
   "readers": Empty with 0 members
-    greetings-0: started at offset 1 and skipped 1 record, no commit, lag 0 records
-  A consumer skips earlier records unless"#;
+    greetings-0: started at offset 1 after 1 record, no commit, lag 0 records
+  A group skips the records before its start."#;
     assert!(text.contains(explanation), "{text}");
     assert!(!text.contains("Refused requests"), "{text}");
 
@@ -97,6 +97,7 @@ fn python_tests_attach_to_a_container() {
     };
     let project = project();
     let pytest = format!("{}; {PYTEST}", container.variables());
+    check_refusal_of_a_foreign_port(&project, &format!("{PYTEST} test_greetings.py"));
     // The second run must find nothing of the first.
     for _ in 0..2 {
         project.expect(
@@ -105,7 +106,7 @@ fn python_tests_attach_to_a_container() {
         );
     }
     let text = project.run_failing(&format!("{pytest} test_package.py -k missed_record"));
-    assert!(text.contains("started at offset 1 and skipped 1"), "{text}");
+    assert!(text.contains("started at offset 1 after 1"), "{text}");
     let text = project.run_failing(&format!("{pytest} test_orders.py"));
     assert!(
         text.contains("start `barnabas dev` with --nodes=3"),

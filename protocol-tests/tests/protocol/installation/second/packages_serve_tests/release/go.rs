@@ -2,7 +2,7 @@
 
 use protocol_tests::skip_unless_barnabas;
 
-use super::super::container::DevContainer;
+use super::super::container::{DevContainer, check_refusal_of_a_foreign_port};
 use super::super::project::Project;
 
 const WITH_PATH: &str = r#"env PATH="$PWD/packaging""#;
@@ -47,6 +47,7 @@ fn go_tests_attach_to_a_container() {
     let project = project();
     let variables = container.variables();
     let greeting = "examples/test -test.run Greeting -test.count 2";
+    check_refusal_of_a_foreign_port(&project, greeting);
     project.expect(&format!("{variables}; {greeting}"), "PASS");
     project.expect(
         &format!("{variables}; packaging/test -test.run Resets"),
