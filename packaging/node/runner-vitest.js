@@ -21,6 +21,7 @@ function currentTest(context) {
   if (tests.length <= 1) return tests[0];
   return {
     id: undefined,
+    isOneOfSeveral: true,
     enclosingIds: tests.map((it) => it.id),
     hasFailed: () => tests.some((it) => it.hasFailed()),
     hasEnded: () => tests.every((it) => it.hasEnded()),

@@ -76,7 +76,8 @@ async function runTurn(begin, body, { signal, userSignal, test }) {
   );
   const outcome = await Promise.race([abandoned, settled]);
   // The function of a fixture returns normally after its test has failed.
-  await turn.end({ failed: outcome !== "returned" || test?.hasFailed() });
+  const hasTestFailed = !test?.isOneOfSeveral && test?.hasFailed();
+  await turn.end({ failed: outcome !== "returned" || hasTestFailed });
   if (outcome === "abandoned" && !userSignal?.aborted) return { result: result.finally(close) };
   await close?.();
   if (outcome === "abandoned") throw signal.reason;
