@@ -206,8 +206,10 @@ impl QuorumView {
         let from = log.index_of_offset(offset);
         let until = log.index_of_offset(end);
         let batches = log.read(from, until, bytes_max)?;
-        let bytes: Vec<u8> = batches.into_iter().flat_map(|(_, bytes)| bytes).collect();
-        Ok(Some(bytes.into()))
+        // Appends wait for this lock, and every broker reads each batch.
+        drop(log);
+        let slices = Vec::from_iter(batches.iter().map(|(_, bytes)| &bytes[..]));
+        Ok(Some(slices.concat().into()))
     }
 }
 
