@@ -1,5 +1,6 @@
 //! Groups of tasks that stop together, and threads for blocking work.
 
+use std::collections::BTreeMap;
 use std::future::Future;
 use std::io;
 use std::panic::AssertUnwindSafe;
@@ -9,6 +10,7 @@ use std::thread;
 
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
+use parking_lot::Mutex;
 use tokio::runtime::Handle;
 use tokio::task::JoinHandle;
 use tokio_util::task::TaskTracker;
@@ -233,6 +235,29 @@ pub fn run_on_threads(threads: usize, work: impl Fn() + Sync) {
         }
         work();
     });
+}
+
+/// Runs `work` for all items at the same time, each on a thread of its own, so that none waits for
+/// the disk of another. Returns the results in the order of the items.
+pub fn map_on_threads<T: Send, R: Send>(items: Vec<T>, work: impl Fn(T) -> R + Sync) -> Vec<R> {
+    // A seed must always lead to the same order of disk operations.
+    #[cfg(any(test, feature = "sim"))]
+    if super::sim_disk::is_recording() {
+        return items.into_iter().map(work).collect();
+    }
+    let threads = items.len();
+    let queue = Mutex::new(items.into_iter().enumerate());
+    let results = Mutex::new(BTreeMap::new());
+    run_on_threads(threads, || {
+        loop {
+            let Some((index, item)) = queue.lock().next() else {
+                return;
+            };
+            let result = work(item);
+            results.lock().insert(index, result);
+        }
+    });
+    results.into_inner().into_values().collect()
 }
 
 /// Runs `work` for each item, in up to `threads_max` threads if there are many items.

@@ -17,6 +17,7 @@ mod second {
     mod a_hanging_disk_costs_only_its_partitions;
     mod a_power_loss_spares_what_is_synced;
     mod acknowledged_records_survive_kills;
+    mod all_disks_start_and_stop_together;
     mod built_in_dump_log_matches_kafka;
     mod clients_leave_descriptors_to_the_node;
     mod compaction_matches_kafka;

@@ -10,6 +10,7 @@ use crate::checkpoint::{HIGH_WATERMARKS, LOG_STARTS, RECOVERY_POINTS};
 use crate::fault::Fault;
 use barnabas_base::logging::warn;
 use barnabas_base::{TopicId, TopicPartition};
+use barnabas_os::tasks;
 
 const LOGGER: &str = "barnabas::log::dirs::manager";
 
@@ -183,26 +184,26 @@ impl LogDirs {
         })
     }
 
-    /// Closes all logs and marks the log directories as cleanly shut down.
+    /// Closes the logs of all log directories at the same time, and marks these as cleanly shut down.
     pub fn close(&self, broker_epoch: i64) -> Vec<FailedDir> {
-        let mut failed = Vec::new();
-        for dir in self.dirs() {
-            let _turn = dir.checkpoints.lock();
-            let logs = self.logs_in_dir(&dir);
+        let failed = tasks::map_on_threads(self.dirs(), |dir| self.close_dir(&dir, broker_epoch));
+        failed.into_iter().flatten().collect()
+    }
 
-            // The clean shutdown file is written last. It lets the next start skip the recovery, so
-            // all logs and checkpoints must be durable before it.
-            let closed = dir
-                .group_sync
-                .close_logs(logs.iter().map(|(_, handle)| &*handle.log).collect())
-                .and_then(|()| checkpoint_dir(&dir, &logs))
-                .and_then(|()| dir.close(broker_epoch));
-            if let Err(fault) = closed {
-                // No clean shutdown file is written, so the next start recovers the logs.
-                failed.push(self.take_dir_offline(&dir, fault));
-            }
-        }
-        failed
+    /// Returns the directory if it has failed.
+    fn close_dir(&self, dir: &Arc<LogDir>, broker_epoch: i64) -> Option<FailedDir> {
+        let _turn = dir.checkpoints.lock();
+        let logs = self.logs_in_dir(dir);
+
+        // The clean shutdown file is written last. It lets the next start skip the recovery, so all
+        // logs and checkpoints must be durable before it.
+        let closed = dir
+            .group_sync
+            .close_logs(logs.iter().map(|(_, handle)| &*handle.log).collect())
+            .and_then(|()| checkpoint_dir(dir, &logs))
+            .and_then(|()| dir.close(broker_epoch));
+        // After a failure there is no clean shutdown file, so the next start recovers the logs.
+        closed.err().map(|fault| self.take_dir_offline(dir, fault))
     }
 
     /// Writes a checkpoint, unless the log directory is offline. If its disk is full, the old

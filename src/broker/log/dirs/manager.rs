@@ -3,7 +3,7 @@
 //! If a log directory fails, only its own logs become unavailable. The caller decides which
 //! partitions belong on this node.
 
-use std::collections::{HashMap, VecDeque};
+use std::collections::HashMap;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -11,14 +11,11 @@ use parking_lot::{Mutex, RwLock};
 
 use super::log_dir::{DeletedDir, LockedDir, LogDir, NewLog, NodeIdentity, PartitionDir};
 use super::log_map::{LogHandle, LogMap};
-use crate::config::LogConfig;
 use crate::fault::Fault;
 use crate::file_cache::{FileCache, FileLimits};
 use crate::log::Log;
-use crate::recovery::RecoveryProgress;
 use barnabas_base::{DirectoryId, TopicId, TopicPartition};
 use barnabas_os::disk::Disk;
-use barnabas_os::tasks;
 
 /// The available log directories and their logs.
 #[derive(Debug)]
@@ -67,43 +64,6 @@ pub enum CreateLogError {
     DirFailed(FailedDir),
     /// No log directory is available.
     NoDir,
-}
-
-/// The options for loading all logs at the start.
-pub struct LoadOptions<'a> {
-    pub config_of: &'a (dyn Fn(&TopicPartition) -> Arc<LogConfig> + Sync),
-    pub threads_per_dir: usize,
-    pub now_ms: i64,
-    /// Called with the progress of log recovery, from several threads.
-    pub progress: &'a (dyn Fn(&TopicPartition, RecoveryProgress) + Sync),
-    /// Called before the first log and after each one, from several threads.
-    pub log_counts: &'a (dyn Fn(LogCounts) + Sync),
-}
-
-/// How far the logs of all directories are loaded.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct LogCounts {
-    pub done: usize,
-    pub left: usize,
-}
-
-/// The result of loading all logs, apart from the logs themselves.
-#[derive(Debug, Default)]
-pub struct LoadResult {
-    /// Partition directories marked for deletion by the previous process.
-    pub deleted: Vec<DeletedDir>,
-    /// Logs that were being moved when the previous process ended.
-    pub futures: Vec<(PartitionDir, Arc<LogDir>)>,
-    /// Logs of partitions that already have a log in another log directory.
-    pub duplicates: Vec<LogHandle>,
-    pub failed: Vec<FailedDir>,
-}
-
-/// The state that the threads share which load one log directory.
-struct DirLoad {
-    queue: Mutex<VecDeque<PartitionDir>>,
-    duplicates: Mutex<Vec<LogHandle>>,
-    first_fault: Mutex<Option<Fault>>,
 }
 
 impl LogDirs {
@@ -179,122 +139,6 @@ impl LogDirs {
     /// The ids of the log directories that failed since the start.
     pub fn failed(&self) -> Vec<DirectoryId> {
         self.failed.read().clone()
-    }
-
-    /// Opens the logs of all log directories, with several threads.
-    pub fn load(&self, options: &LoadOptions<'_>) -> LoadResult {
-        let mut loaded = LoadResult::default();
-        let mut found = Vec::new();
-        for dir in self.dirs() {
-            // Opening a log can write to it. If the file were still there after a crash, the next
-            // start would skip the recovery.
-            let unmarked = dir.remove_clean_shutdown();
-            let dirs = match unmarked.and_then(|()| dir.partition_dirs()) {
-                Ok(dirs) => dirs,
-                Err(fault) => {
-                    loaded.failed.push(self.take_dir_offline(&dir, fault));
-                    continue;
-                }
-            };
-            loaded.deleted.extend(dirs.deleted);
-            for (partition_dir, fault) in dirs.damaged {
-                self.report_damaged(&dir, &partition_dir, &fault);
-            }
-            let all = dirs.partitions.into_iter();
-            let (futures, live): (Vec<_>, Vec<_>) = all.partition(|one| one.is_future);
-            let futures = futures.into_iter().map(|one| (one, Arc::clone(&dir)));
-            loaded.futures.extend(futures);
-            found.push((dir, live));
-        }
-        let left = found.iter().map(|(_, live)| live.len()).sum();
-        let counts = Mutex::new(LogCounts { done: 0, left });
-        (options.log_counts)(*counts.lock());
-        for (dir, live) in found {
-            match self.load_dir(&dir, live.into(), options, &counts) {
-                Ok(duplicates) => loaded.duplicates.extend(duplicates),
-                Err(fault) => loaded.failed.push(self.take_dir_offline(&dir, fault)),
-            }
-        }
-        loaded
-    }
-
-    /// Opens the logs of one log directory on several threads. Returns the duplicates: the logs of
-    /// partitions that already have a log in another directory.
-    fn load_dir(
-        &self,
-        dir: &Arc<LogDir>,
-        partition_dirs: VecDeque<PartitionDir>,
-        options: &LoadOptions<'_>,
-        counts: &Mutex<LogCounts>,
-    ) -> Result<Vec<LogHandle>, Fault> {
-        let load = DirLoad {
-            queue: Mutex::new(partition_dirs),
-            duplicates: Mutex::default(),
-            first_fault: Mutex::default(),
-        };
-        tasks::run_on_threads(options.threads_per_dir, || {
-            self.load_queued_logs(dir, &load, options, counts)
-        });
-        // The other logs of a failed directory are not loaded.
-        counts.lock().left -= load.queue.into_inner().len();
-        let duplicates = load.duplicates.into_inner();
-        load.first_fault.into_inner().map_or(Ok(duplicates), Err)
-    }
-
-    /// Opens logs until the queue is empty, or until any thread has met a fault of the directory.
-    fn load_queued_logs(
-        &self,
-        dir: &Arc<LogDir>,
-        load: &DirLoad,
-        options: &LoadOptions<'_>,
-        counts: &Mutex<LogCounts>,
-    ) {
-        while load.first_fault.lock().is_none() {
-            let Some(partition_dir) = load.queue.lock().pop_front() else {
-                break;
-            };
-            match self.load_log(dir, &partition_dir, options) {
-                Ok(duplicate) => load.duplicates.lock().extend(duplicate),
-                Err(fault) => {
-                    load.first_fault.lock().get_or_insert(fault);
-                }
-            }
-            let mut counts = counts.lock();
-            counts.done += 1;
-            counts.left -= 1;
-            (options.log_counts)(*counts);
-        }
-    }
-
-    /// Opens one log and registers it, as damaged if it is corrupt or the disk is too full for its
-    /// recovery. Returns the log only if it is a duplicate, which is not registered.
-    fn load_log(
-        &self,
-        dir: &Arc<LogDir>,
-        partition_dir: &PartitionDir,
-        options: &LoadOptions<'_>,
-    ) -> Result<Option<LogHandle>, Fault> {
-        let config = (options.config_of)(&partition_dir.partition);
-        let mut progress = |progress| (options.progress)(&partition_dir.partition, progress);
-        let log = match dir.open_log(partition_dir, config, options.now_ms, &mut progress) {
-            Ok(log) => log,
-            Err(fault) if fault.is_disk_full() => {
-                self.report_lack_of_space(dir, partition_dir, &fault);
-                return Ok(None);
-            }
-            Err(fault) if fault.is_corruption() => {
-                self.report_damaged(dir, partition_dir, &fault);
-                return Ok(None);
-            }
-            Err(fault) => return Err(fault),
-        };
-        let handle = LogHandle::new(log, dir, partition_dir.topic_id);
-        let mut logs = self.logs.write();
-        if logs.contains_key(&partition_dir.partition) {
-            return Ok(Some(handle));
-        }
-        logs.insert(partition_dir.partition.clone(), handle);
-        Ok(None)
     }
 
     /// Replaces the log of a partition and returns the previous one.
@@ -496,7 +340,7 @@ impl LogHandle {
         handle
     }
 
-    fn new(log: Log, dir: &Arc<LogDir>, topic_id: Option<TopicId>) -> Self {
+    pub(super) fn new(log: Log, dir: &Arc<LogDir>, topic_id: Option<TopicId>) -> Self {
         let is_new = !log.is_dir_durable() && !log.is_creation_pending();
         let reader = log.reader();
         let log = Arc::new(Mutex::new(log));
@@ -557,6 +401,7 @@ fn duplicate_id_fault(id: DirectoryId, first: &Path, second: &Path) -> Fault {
 mod tests {
     use super::*;
     use crate::checkpoint::{CLEANER_OFFSETS, HIGH_WATERMARKS, LOG_STARTS, RECOVERY_POINTS};
+    use crate::dirs::loading::{LoadOptions, LoadResult};
     use crate::read::{LookupResult, ReadRange};
     use crate::testkit::*;
     use barnabas_base::{LeaderEpoch, Uuid};

@@ -1,6 +1,7 @@
 //! The log directories of a node.
 //!
 //! - [`manager`]: all log directories and the logs in them
+//! - [`loading`]: opens these logs at the start
 //! - [`log_dir`]: one log directory
 //! - [`log_map`]: the logs by their partitions
 //! - [`checkpoints`]: the files with the offsets of all logs
@@ -15,6 +16,7 @@ mod checkpoints;
 mod damaged;
 mod futures;
 mod group_sync;
+mod loading;
 pub mod log_dir;
 mod log_map;
 mod manager;
@@ -23,5 +25,6 @@ pub mod relocate;
 pub mod tiered;
 
 pub use self::checkpoints::Checkpoints;
+pub use self::loading::{LoadOptions, LogCounts};
 pub use self::log_map::LogHandle;
-pub use self::manager::{CreateLogError, DirLookup, FailedDir, LoadOptions, LogCounts, LogDirs};
+pub use self::manager::{CreateLogError, DirLookup, FailedDir, LogDirs};
