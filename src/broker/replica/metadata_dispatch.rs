@@ -14,7 +14,9 @@ use crate::manager::ReplicaManager;
 use crate::metadata_updates::assigned_dir;
 use crate::partition::{Removal, config};
 use crate::pending_updates::{DirUpdate, PendingUpdates};
+use crate::quota::Side;
 use barnabas_base::TopicPartition;
+use barnabas_config::options::OptionChange;
 use barnabas_log::dirs::log_dir::LogDir;
 use barnabas_metadata::image::MetadataImage;
 use barnabas_metadata::image::changes::Changes;
@@ -213,7 +215,7 @@ impl ReplicaManager {
     }
 
     /// Queues the partitions whose options must be applied again: those of each topic with changed
-    /// options, or all of them if the options of a broker have changed.
+    /// options, or all of them if options of this broker have changed that a log may inherit.
     fn queue_config_changes(
         &self,
         pending: &mut PendingUpdates,
@@ -221,11 +223,9 @@ impl ReplicaManager {
         changes: &Changes,
     ) {
         let before = self.effective_image.borrow().clone();
+        let option_change = self.take_option_change(pending, changes);
         let concerns_all = self.has_outdated_proof.swap(false, Ordering::AcqRel)
-            || changes
-                .configs
-                .iter()
-                .any(|it| it.kind == ResourceType::Broker)
+            || option_change == OptionChange::Others
             || (!image.configs.is_clone_of(&before.configs)
                 && (config::has_synced_user_topic(image)
                     != config::has_synced_user_topic(&before)
@@ -255,6 +255,15 @@ impl ReplicaManager {
             let all = image.partitions_on_broker(self.node);
             return all.for_each(|it| reconfigure(it.topic, it.index));
         }
+        if option_change == OptionChange::Rates {
+            // This wakes the fetches that the former rate has held back.
+            let partitions = self.partitions();
+            for partition in partitions.iter().filter(|it| it.is_throttled(Side::Leader)) {
+                if let Some(topic) = image.topics.topic_by_id(partition.topic_id) {
+                    reconfigure(topic, partition.name.partition);
+                }
+            }
+        }
         let of_topics = changes
             .configs
             .iter()
@@ -265,6 +274,17 @@ impl ReplicaManager {
                 .keys()
                 .for_each(|index| reconfigure(topic, *index));
         }
+    }
+
+    /// How the options of this node have changed since the last call.
+    fn take_option_change(&self, pending: &mut PendingUpdates, changes: &Changes) -> OptionChange {
+        let mut resources = changes.configs.iter();
+        if !resources.any(|it| it.kind == ResourceType::Broker) {
+            return OptionChange::None;
+        }
+        let current = self.options.current();
+        let earlier = pending.options.replace(current.clone());
+        earlier.map_or(OptionChange::Others, |it| current.change_since(&it))
     }
 
     /// Starts the job that applies the queued changes of a directory. It runs as a task of the

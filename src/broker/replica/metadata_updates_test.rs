@@ -1,10 +1,12 @@
-//! The creation and deletion of one topic among many.
+//! A change of the metadata costs only what it concerns.
 
 use std::sync::Arc;
 
 use super::dirs::moves_test::{ME, TestNode};
 use super::manager::ReplicaManager;
 use barnabas_base::{DirectoryId, NodeId, TopicId, Uuid};
+use barnabas_config::options::EffectiveOptions;
+use barnabas_log::config::LogConfig;
 use barnabas_log::dirs::LogHandle;
 use barnabas_log::testkit::{batch, client_append};
 use barnabas_metadata::image::MetadataImage;
@@ -123,4 +125,52 @@ fn the_offsets_of_a_deleted_topic_leave_each_checkpoint_that_has_them() {
     assert_eq!(files_with_topic(), 3);
     apply(&node.manager, deletion(1));
     assert_eq!(files_with_topic(), 0);
+}
+
+/// Sets an option of a broker as the node does: first in its options, and then for its partitions.
+fn set_broker_option(manager: &ReplicaManager, broker: NodeId, name: &str, value: Option<&str>) {
+    let mut layers = manager.options.current().layers.clone();
+    if broker == ME {
+        layers.node.0.remove(name);
+        layers
+            .node
+            .0
+            .extend(value.map(|it| (name.to_owned(), it.to_owned())));
+    }
+    let config = manager.options.current().config.clone();
+    manager.options.replace(EffectiveOptions { layers, config });
+    let record = ConfigRecord {
+        resource_type: ResourceType::Broker.code(),
+        resource_name: broker.to_string(),
+        name: name.into(),
+        value: value.map(Into::into),
+    };
+    apply(manager, [record.into()]);
+}
+
+#[test]
+fn a_log_is_configured_again_only_for_options_that_it_may_inherit() {
+    let dir = TempDir::in_memory();
+    let node = TestNode::start_on(&[dir.path().to_owned()], None, 0);
+    apply(&node.manager, creation(1));
+    let partition = node.manager.partition(topic_id(1), 0).unwrap();
+    let other = NodeId(ME.0 + 1);
+    for (broker, name, value, is_configured) in [
+        // The first change has nothing to be compared with.
+        (other, "log.segment.bytes", Some("3000000"), true),
+        (other, "log.segment.bytes", Some("2000000"), false),
+        (ME, "leader.replication.throttled.rate", Some("1000"), false),
+        (ME, "log.segment.bytes", Some("2000000"), true),
+        (ME, "leader.replication.throttled.rate", None, false),
+        (ME, "log.segment.bytes", None, true),
+    ] {
+        let marked = LogConfig {
+            retention_ms: 1,
+            ..partition.reader().config()
+        };
+        partition.with_log(|log| log.set_config(Arc::new(marked)));
+        set_broker_option(&node.manager, broker, name, value);
+        let is_replaced = partition.reader().config().retention_ms != 1;
+        assert_eq!(is_replaced, is_configured, "{name}={value:?} of {broker}");
+    }
 }

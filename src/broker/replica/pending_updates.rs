@@ -11,6 +11,7 @@ use std::sync::Arc;
 use crate::changed_partitions::PartitionKey;
 use crate::partition::Removal;
 use barnabas_base::{DirectoryId, TopicPartition};
+use barnabas_config::options::EffectiveOptions;
 use barnabas_log::dirs::log_dir::LogDir;
 use barnabas_metadata::image::MetadataImage;
 
@@ -18,6 +19,8 @@ use barnabas_metadata::image::MetadataImage;
 pub(crate) struct PendingUpdates {
     /// The newest metadata.
     pub(crate) image: Arc<MetadataImage>,
+    /// The options of the node at the last change of any broker's options.
+    pub(crate) options: Option<Arc<EffectiveOptions>>,
     /// Only directories with unfinished changes have a queue.
     pub(crate) queues: BTreeMap<DirectoryId, UpdateQueue>,
 }

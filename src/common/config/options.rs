@@ -15,6 +15,19 @@ pub struct Options {
     current: RwLock<Arc<EffectiveOptions>>,
 }
 
+const MOVE_RATE: &str = "replica.alter.log.dirs.io.max.bytes.per.second";
+const LEADER_RATE: &str = "leader.replication.throttled.rate";
+const FOLLOWER_RATE: &str = "follower.replication.throttled.rate";
+
+/// How the options of a node differ from earlier ones.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum OptionChange {
+    None,
+    /// Only the rates of replication and of moves between log directories.
+    Rates,
+    Others,
+}
+
 /// The current options, and the layers that they come from.
 pub struct EffectiveOptions {
     pub layers: ConfigLayers,
@@ -24,17 +37,35 @@ pub struct EffectiveOptions {
 impl EffectiveOptions {
     /// The number of bytes per second at which replicas may move between log directories.
     pub fn replica_move_bytes_per_second(&self) -> i64 {
-        self.rate("replica.alter.log.dirs.io.max.bytes.per.second")
+        self.rate(MOVE_RATE)
     }
 
     /// The number of bytes per second that this broker may send for throttled replicas.
     pub fn leader_bytes_per_second(&self) -> i64 {
-        self.rate("leader.replication.throttled.rate")
+        self.rate(LEADER_RATE)
     }
 
     /// The number of bytes per second that this broker may fetch for throttled replicas.
     pub fn follower_bytes_per_second(&self) -> i64 {
-        self.rate("follower.replication.throttled.rate")
+        self.rate(FOLLOWER_RATE)
+    }
+
+    /// Compares the options that were set at run time.
+    pub fn change_since(&self, earlier: &Self) -> OptionChange {
+        let mut change = OptionChange::None;
+        for (now, before) in [
+            (&self.layers.cluster, &earlier.layers.cluster),
+            (&self.layers.node, &earlier.layers.node),
+        ] {
+            let names = now.keys().chain(before.keys());
+            for name in names.filter(|it| now.get(*it) != before.get(*it)) {
+                if ![MOVE_RATE, LEADER_RATE, FOLLOWER_RATE].contains(&name.as_str()) {
+                    return OptionChange::Others;
+                }
+                change = OptionChange::Rates;
+            }
+        }
+        change
     }
 
     /// The value for this broker takes precedence over the one for all brokers.
