@@ -50,6 +50,8 @@ pub struct FileLimits {
     /// Files in slots that use the descriptors which the node keeps free for emergencies (see
     /// `os/limits.rs`).
     reserved: usize,
+    /// Threads that open or close logs at the same time. Each has a few files outside the cache.
+    threads: usize,
 }
 
 impl FileLimits {
@@ -77,7 +79,14 @@ impl FileLimits {
             slots: SLOTS_MAX.min(2 * eighth),
             evicted: eighth,
             reserved: (limits::reserved_descriptors(process_limit) / 8).max(FILES_PER_PARTITION),
+            threads: process_limit / 32,
         }
+    }
+
+    /// How many log directories may be loaded or closed at the same time. A lack of descriptors
+    /// would take them offline.
+    pub(crate) fn dirs_at_once(&self, threads_per_dir: usize) -> usize {
+        (self.threads / threads_per_dir.max(1)).max(1)
     }
 
     /// Limits only the number of slots.

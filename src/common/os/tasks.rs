@@ -237,15 +237,19 @@ pub fn run_on_threads(threads: usize, work: impl Fn() + Sync) {
     });
 }
 
-/// Runs `work` for all items at the same time, each on a thread of its own, so that none waits for
-/// the disk of another. Returns the results in the order of the items.
-pub fn map_on_threads<T: Send, R: Send>(items: Vec<T>, work: impl Fn(T) -> R + Sync) -> Vec<R> {
+/// Runs `work` for up to `threads_max` items at the same time, so that one does not wait for the
+/// disk of another. Returns the results in the order of the items.
+pub fn map_on_threads<T: Send, R: Send>(
+    items: Vec<T>,
+    threads_max: usize,
+    work: impl Fn(T) -> R + Sync,
+) -> Vec<R> {
     // A seed must always lead to the same order of disk operations.
     #[cfg(any(test, feature = "sim"))]
     if super::sim_disk::is_recording() {
         return items.into_iter().map(work).collect();
     }
-    let threads = items.len();
+    let threads = items.len().min(threads_max);
     let queue = Mutex::new(items.into_iter().enumerate());
     let results = Mutex::new(BTreeMap::new());
     run_on_threads(threads, || {

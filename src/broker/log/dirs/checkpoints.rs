@@ -3,6 +3,7 @@
 use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
 
+use super::group_sync::CLOSING_THREADS_MAX;
 use super::log_dir::{LogDir, OffsetLimits};
 use super::log_map::LogHandle;
 use super::manager::{FailedDir, LogDirs};
@@ -10,7 +11,6 @@ use crate::checkpoint::{HIGH_WATERMARKS, LOG_STARTS, RECOVERY_POINTS};
 use crate::fault::Fault;
 use barnabas_base::logging::warn;
 use barnabas_base::{TopicId, TopicPartition};
-use barnabas_os::tasks;
 
 const LOGGER: &str = "barnabas::log::dirs::manager";
 
@@ -186,7 +186,9 @@ impl LogDirs {
 
     /// Closes the logs of all log directories at the same time, and marks these as cleanly shut down.
     pub fn close(&self, broker_epoch: i64) -> Vec<FailedDir> {
-        let failed = tasks::map_on_threads(self.dirs(), |dir| self.close_dir(&dir, broker_epoch));
+        let failed = self.map_dirs(CLOSING_THREADS_MAX, |dir| {
+            self.close_dir(&dir, broker_epoch)
+        });
         failed.into_iter().flatten().collect()
     }
 

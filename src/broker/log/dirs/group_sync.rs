@@ -29,7 +29,7 @@ use barnabas_os::tasks;
 const LOGGER: &str = "barnabas::log::dirs::group_sync";
 
 /// The number of logs whose waits for the disk overlap while they are closed.
-const THREADS_MAX: usize = 16;
+pub(super) const CLOSING_THREADS_MAX: usize = 16;
 
 /// The file system of a log directory, and the new logs that wait for its next sync.
 #[derive(Debug)]
@@ -142,7 +142,7 @@ fn for_each_log(
     let first_fault = Mutex::new(None);
     tasks::for_each_on_threads(
         logs,
-        || THREADS_MAX,
+        || CLOSING_THREADS_MAX,
         |log| {
             if first_fault.lock().is_none()
                 && let Err(fault) = step(&mut log.lock())

@@ -71,7 +71,8 @@ impl LogDirs {
         let left = found.iter().map(|(_, live)| live.len()).sum();
         let counts = Mutex::new(LogCounts { done: 0, left });
         (options.log_counts)(*counts.lock());
-        let opened = tasks::map_on_threads(found, |(dir, live)| {
+        let at_once = self.file_limits.dirs_at_once(options.threads_per_dir);
+        let opened = tasks::map_on_threads(found, at_once, |(dir, live)| {
             let outcomes = load_dir(&dir, live.into(), options, &counts);
             (dir, outcomes)
         });
@@ -86,7 +87,7 @@ impl LogDirs {
 
     /// Returns the logs to open in each log directory, and adds all else that it has to `loaded`.
     fn find_logs(&self, loaded: &mut LoadResult) -> Vec<(Arc<LogDir>, Vec<PartitionDir>)> {
-        let listed = tasks::map_on_threads(self.dirs(), |dir| {
+        let listed = self.map_dirs(1, |dir| {
             // Opening a log can write to it. If the file were still there after a crash, the next
             // start would skip the recovery.
             let unmarked = dir.remove_clean_shutdown();

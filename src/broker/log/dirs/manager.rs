@@ -16,6 +16,7 @@ use crate::file_cache::{FileCache, FileLimits};
 use crate::log::Log;
 use barnabas_base::{DirectoryId, TopicId, TopicPartition};
 use barnabas_os::disk::Disk;
+use barnabas_os::tasks;
 
 /// The available log directories and their logs.
 #[derive(Debug)]
@@ -30,6 +31,7 @@ pub struct LogDirs {
     pub(super) damaged: RwLock<HashMap<TopicPartition, DamagedLog>>,
     /// Log directories that failed since the start.
     failed: RwLock<Vec<DirectoryId>>,
+    pub(super) file_limits: FileLimits,
 }
 
 /// The result of looking up a log directory by its path.
@@ -95,6 +97,7 @@ impl LogDirs {
             futures: RwLock::default(),
             damaged: RwLock::default(),
             failed: RwLock::default(),
+            file_limits,
         };
         (dirs, failed)
     }
@@ -105,6 +108,17 @@ impl LogDirs {
             Some(other) => Err(duplicate_id_fault(held.id(), other.path(), held.path())),
             None => Ok(()),
         }
+    }
+
+    /// Runs `work` for all available log directories at the same time, as far as the limit of open
+    /// files allows. `threads_per_dir` is the number of threads that `work` uses.
+    pub fn map_dirs<R: Send>(
+        &self,
+        threads_per_dir: usize,
+        work: impl Fn(Arc<LogDir>) -> R + Sync,
+    ) -> Vec<R> {
+        let at_once = self.file_limits.dirs_at_once(threads_per_dir);
+        tasks::map_on_threads(self.dirs(), at_once, work)
     }
 
     /// The paths of all configured log directories, including offline ones.

@@ -34,9 +34,8 @@ impl ReplicaManager {
         for partition in self.partitions().iter().filter(|it| it.has_violation()) {
             self.dirs.take_log_offline(&partition.name);
         }
-        tasks::map_on_threads(self.dirs.dirs(), |dir| {
-            self.checkpoint_high_watermarks(&dir)
-        });
+        self.dirs
+            .map_dirs(1, |dir| self.checkpoint_high_watermarks(&dir));
         let failed = self.dirs.close(self.epoch_of_clean_shutdown(broker_epoch));
         failed.iter().for_each(log_failed_dir);
     }

@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use nix::sys::signal::Signal;
 use protocol_tests::log_dirs::{move_replica, other_dir, start_with_two_log_dirs, utf8};
 use protocol_tests::slow_disk::{HeldFile, HeldSyncs};
+use protocol_tests::tools::kcat_with_input;
 use protocol_tests::topics::create_topic;
 use protocol_tests::wire::Connection;
 use protocol_tests::{Broker, skip_unless_barnabas};
@@ -59,4 +60,29 @@ fn the_second_directory_is_closed_while_the_first_waits() {
     assert!(node.wait_for_exit().0.success());
     node.restart();
     check_records(&node);
+}
+
+#[test]
+fn twelve_directories_are_closed_within_a_low_limit_of_open_files() {
+    skip_unless_barnabas!();
+    let mut node = Broker::prepare(&[]);
+    let dirs = Vec::from_iter((0..12).map(|it| node.directory().join(format!("disk{it}"))));
+    node.set_option(
+        "log.dirs",
+        &Vec::from_iter(dirs.iter().map(|it| utf8(it))).join(","),
+    );
+    node.run_under(&["prlimit", "--nofile=256:256"]);
+    node.restart();
+    // With fewer than 32 changed logs in a directory, each syncs its own files.
+    Connection::open(&node).create_topic_with_leaders("t", 360);
+    let records = String::from_iter((0..5000).map(|key| format!("{key}:value\n")));
+    kcat_with_input(&node, &["-P", "-t", "t", "-K:"], records.as_bytes());
+    node.stop();
+    for dir in dirs {
+        assert!(
+            dir.join(".kafka_cleanshutdown").exists(),
+            "{}",
+            node.last_output()
+        );
+    }
 }
