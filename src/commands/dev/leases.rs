@@ -89,8 +89,9 @@ pub(super) struct Preparation {
 const DURING_A_TEST: &str = "another test is running on the attached cluster, whose next reset also \
                              deletes what this user writes as it starts; all attached objects \
                              are the same cluster";
-const BESIDE_AN_APPLICATION: &str = "another application uses the attached cluster, so the topics, \
-                                     groups and schemas of earlier tests stay";
+const BESIDE_AN_APPLICATION: &str = "another application uses the attached cluster: its records \
+                                     are deleted, but the topics, groups and schemas of earlier \
+                                     tests stay";
 
 /// An open lease, which ends when this value is dropped.
 pub(super) struct Lease {
@@ -202,11 +203,9 @@ impl Leases {
 
     /// A test without a turn prevents the resets of other tests, so no user may want one.
     fn may_overlap(&self, state: &State, new: &Use) -> bool {
-        let wants_none = |it: &OpenLease| it.of.settings.reset == Reset::None;
-        let mut users = state.open.values().filter(|it| it.of.is_start);
         !new.is_start
             && self.limit(state, new) == Reset::None
-            && (self.own.reset == Reset::None || users.all(wants_none))
+            && (self.own.reset == Reset::None || state.users().all(|it| it.reset == Reset::None))
     }
 
     fn prepare(&self, state: &State, new: &Use) -> Preparation {
@@ -232,9 +231,17 @@ impl Leases {
     /// The most that may be deleted for a new lease.
     fn limit(&self, state: &State, new: &Use) -> Reset {
         // A new cluster would have nothing of earlier tests, whatever its user chooses for the time
-        // between its own.
+        // between its own. But users that all want no resets keep each other's records.
         if new.is_start {
-            return self.own.reset;
+            let joins_without_resets = !new.is_test
+                && new.settings.reset == Reset::None
+                && state.users().next().is_some()
+                && state.users().all(|it| it.reset == Reset::None);
+            return if joins_without_resets {
+                Reset::None
+            } else {
+                self.own.reset
+            };
         }
         let is_its_user = |id: &LeaseId| new.within.is_none_or(|it| it == *id);
         let users = state.open.iter().filter(|(id, _)| is_its_user(id));
@@ -244,6 +251,14 @@ impl Leases {
 
     fn has_users(&self, state: &State) -> bool {
         self.has_parent || !state.open.is_empty()
+    }
+}
+
+impl State {
+    /// The settings of the packages that have attached.
+    fn users(&self) -> impl Iterator<Item = &TestSettings> {
+        let starts = self.open.values().filter(|it| it.of.is_start);
+        starts.map(|it| &it.of.settings)
     }
 }
 
@@ -391,6 +406,15 @@ mod tests {
         begin(&leases, test_of(&without_resets), Reset::None);
         begin(&leases, test_of(&with_resets), Reset::Records);
         begin(&leases, test_with_own_cluster(), Reset::Records);
+    }
+
+    #[test]
+    fn users_without_resets_keep_the_records_of_each_other() {
+        let leases = container(TestSettings::default());
+        let _first = begin(&leases, start(Reset::None), Reset::None);
+        begin(&leases, test(), Reset::None);
+        let _second = begin(&leases, start(Reset::None), Reset::None);
+        begin(&leases, start(Reset::All), Reset::Records);
     }
 
     #[test]
