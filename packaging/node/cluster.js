@@ -14,16 +14,16 @@ const { settleAbandoned, supervise, whenAborted } = require("./supervise");
  * @property {import("./variables").Variables} variables
  * @property {() => string} readLog
  * @property {() => Promise<void>} close
+ * @property {() => number | undefined} [leaseId] The lease with which it has attached, until `close`.
  */
 
 /** @param {Backend} backend */
-function createCluster({ controlUrl, variables, readLog, close }) {
+function createCluster({ controlUrl, variables, readLog, close, leaseId }) {
   /** @type {(path: string, body?: object) => Promise<void>} */
   const post = async (path, body) => void (await cluster.call("POST", path, body));
   /** @type {(condition: object, wait?: import("./types").Wait) => Promise<void>} */
   const waitFor = (condition, { timeoutMs, ...rest } = {}) =>
     post("/wait", { ...condition, ...rest, timeout_ms: timeoutMs });
-  const within = variables.LEASE ? Number(variables.LEASE) : undefined;
   /** @type {Promise<unknown>} */
   let lastRequest = Promise.resolve();
   /** @type {Barnabas} */
@@ -49,7 +49,8 @@ function createCluster({ controlUrl, variables, readLog, close }) {
     },
     beginTest({ signal } = {}) {
       // Calls get their turns in their order, and any number of them need only one waiting connection.
-      const request = Promise.race([lastRequest, whenAborted(signal)]).then(() => beginTest(cluster, within, signal));
+      const mayAsk = Promise.race([lastRequest, whenAborted(signal)]);
+      const request = mayAsk.then(() => beginTest(cluster, leaseId?.(), signal));
       lastRequest = Promise.allSettled([lastRequest, request]).then(() => {});
       return request;
     },

@@ -19,7 +19,13 @@ async function attach(url, words, { test = false, signal } = {}) {
       await release();
       throw refusal;
     });
-    return { controlUrl, variables, readLog: () => "", close: release };
+    /** @type {number | undefined} */
+    let id = Number(variables.LEASE);
+    function close() {
+      id = undefined;
+      return release();
+    }
+    return { controlUrl, variables, readLog: () => "", close, leaseId: () => id };
   } catch (cause) {
     if (signal?.aborted) throw cause;
     const problem = cause instanceof Refusal ? "which refuses the call" : "where no cluster answers";

@@ -21,6 +21,7 @@ function currentTest(context) {
   if (tests.length <= 1) return tests[0];
   return {
     id: undefined,
+    hasFixtures: true,
     isOneOfSeveral: true,
     enclosingIds: tests.map((it) => it.id),
     hasFailed: () => tests.some((it) => it.hasFailed()),
@@ -37,6 +38,7 @@ function watch(task) {
   return {
     id: task,
     enclosingIds: [task],
+    hasFixtures: true,
     signal,
     hasFailed: () => Boolean(signal?.aborted) || task.result.state === "fail",
     // A failure is not the end, since a test continues after `expect.soft`.

@@ -9,6 +9,7 @@ const vitestRunner = require("./runner-vitest");
  * @typedef {object} RunnerTest
  * @property {unknown} id The same in a test and in its hooks.
  * @property {unknown[]} enclosingIds The ids of all tests that the call may be a part of.
+ * @property {boolean} [hasFixtures] Whether a call may be a fixture, which outlives the test that first uses it.
  * @property {boolean} [isOneOfSeveral] Whether the failure of a concurrent test also counts as that of this one.
  * @property {() => boolean} hasFailed
  * @property {() => boolean} hasEnded Whether the runner has stopped waiting for the test's function.

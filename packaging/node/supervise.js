@@ -1,8 +1,8 @@
 // Runs a test's function, and abandons it when the runner has given up on the test.
 //
 // A runner cannot stop a function that has timed out, so its promise may never settle. Only the runner's own state or
-// the user's signal shows that, never a clock. Without the user's signal, the function keeps its cluster and its
-// promise: it may be a fixture that serves later tests too.
+// the user's signal shows that, never a clock. An abandoned call ends its own cluster and rejects, unless it may be a
+// fixture that serves later tests too.
 "use strict";
 
 // Fake timers replace the global functions, but not these.
@@ -78,7 +78,7 @@ async function runTurn(begin, body, { signal, userSignal, test }) {
   // The function of a fixture returns normally after its test has failed.
   const hasTestFailed = !test?.isOneOfSeveral && test?.hasFailed();
   await turn.end({ failed: outcome !== "returned" || hasTestFailed });
-  if (outcome === "abandoned" && !userSignal?.aborted) return { result: result.finally(close) };
+  if (outcome === "abandoned" && test?.hasFixtures && !userSignal?.aborted) return { result: result.finally(close) };
   await close?.();
   if (outcome === "abandoned") throw signal.reason;
   return { result };

@@ -57,7 +57,10 @@ module.exports = ({ startBarnabas, useBarnabas, withBarnabas }, runner) => {
       describe("withBarnabas", () => {
         let abandoned;
         hangs("topic-of-own", (body) => withBarnabas((cluster) => body((abandoned = cluster))));
-        passes("a fixture could still use its cluster", () => abandoned?.clearFaults());
+        passes("its cluster ends, unless a fixture may still use it", async () => {
+          if (runner.hasFixtures) return abandoned?.run(() => {});
+          while (abandoned && (await abandoned.report()).startsWith("Report")) await setTimeout(50);
+        });
         passes("an unknown option is a warning", () =>
           withBarnabas(() => {}, { options: { "auto.create.topic.enable": false } }),
         );

@@ -5,5 +5,11 @@ import defineSuites from "./suites.js";
 
 defineSuites(
   { startBarnabas, useBarnabas, withBarnabas },
-  { ...vitest, concurrent: vitest.test.concurrent, timers: vitest.vi, signalOfConcurrent: ({ signal }) => signal },
+  {
+    ...vitest,
+    concurrent: vitest.test.concurrent,
+    hasFixtures: true,
+    timers: vitest.vi,
+    signalOfConcurrent: ({ signal }) => signal,
+  },
 );
