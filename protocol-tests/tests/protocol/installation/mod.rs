@@ -16,9 +16,6 @@ mod second {
     mod packages_keep_the_data;
     mod packages_serve_tests;
     mod packaging_directory;
+    mod the_dockerfile_builds;
     mod version_names_the_commit;
-
-    mod release {
-        mod the_dockerfile_builds;
-    }
 }
