@@ -5,6 +5,7 @@ package barnabas
 import (
 	"encoding/json"
 	"fmt"
+	"math/rand"
 	"os"
 	"strings"
 	"sync"
@@ -19,6 +20,12 @@ const timeoutMargin = time.Second
 // connection, and thereby end the cluster or the lease.
 var openServers sync.Map
 
+// processName lets an attached cluster refuse to be two clusters of one process.
+var processName = fmt.Sprint(os.Getpid(), "-", rand.Uint64())
+
+// attachedTests has the tests that have their turn on the cluster of BARNABAS_CONTROL_URL.
+var attachedTests sync.Map
+
 // Server is a running cluster. One that this package has started ends with Close, or with this process.
 type Server struct {
 	// BootstrapServers has the Brokers, separated by commas.
@@ -28,13 +35,15 @@ type Server struct {
 	SchemaRegistryURL string
 	ControlURL        string
 
-	process *process
-	lease   *lease
+	process      *process
+	lease        *lease
+	isForOneTest bool
 }
 
 // Start starts a cluster that ends with the test. A failed test gets the log of the brokers and the report.
 func Start(t testing.TB, settings Settings) *Cluster {
 	t.Helper()
+	refuseSecondTurn(t)
 	server, err := open(settings, true)
 	if err != nil {
 		t.Fatal(err)
@@ -68,6 +77,9 @@ func (s *Server) Use(t testing.TB) *Cluster {
 	t.Helper()
 	purpose := object{"test": true}
 	if s.lease != nil {
+		if !s.isForOneTest {
+			refuseSecondTurn(t)
+		}
 		purpose["within"] = json.Number(s.lease.id)
 	}
 	turn, err := takeLease(s.ControlURL, purpose)
@@ -103,13 +115,26 @@ func (s *Server) Close() {
 	}
 }
 
+// refuseSecondTurn fails a test that would wait for its own turn to end.
+func refuseSecondTurn(t testing.TB) {
+	t.Helper()
+	if os.Getenv("BARNABAS_CONTROL_URL") == "" {
+		return
+	}
+	if _, hasTurn := attachedTests.LoadOrStore(t, true); hasTurn {
+		t.Fatal("this test already uses the attached cluster, and a second one would be the same cluster: " +
+			"run tests that need two clusters without BARNABAS_CONTROL_URL")
+	}
+	t.Cleanup(func() { attachedTests.Delete(t) })
+}
+
 func open(settings Settings, isForOneTest bool) (*Server, error) {
-	server := &Server{}
+	server := &Server{isForOneTest: isForOneTest}
 	var lines printed
 	var err error
 	if url := os.Getenv("BARNABAS_CONTROL_URL"); url != "" {
 		server.ControlURL = strings.TrimRight(url, "/")
-		purpose := object{"start": true, "test": isForOneTest, "arguments": settings.arguments()}
+		purpose := object{"start": true, "test": isForOneTest, "process": processName, "arguments": settings.arguments()}
 		if server.lease, err = takeLease(server.ControlURL, purpose); err != nil {
 			return nil, fmt.Errorf("cannot attach to BARNABAS_CONTROL_URL=%s: %w", url, err)
 		}

@@ -81,6 +81,24 @@ func TestResetsBetweenSubtests(t *testing.T) {
 	}
 }
 
+func TestTwoClustersDiffer(t *testing.T) {
+	t.Run("of the test", func(t *testing.T) {
+		if Start(t, Settings{}).BootstrapServers == Start(t, Settings{}).BootstrapServers {
+			t.Error("the clusters have one address")
+		}
+	})
+	t.Run("beside a server", func(t *testing.T) {
+		server, err := NewServer(Settings{})
+		if err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(server.Close)
+		if server.BootstrapServers == Start(t, Settings{}).BootstrapServers {
+			t.Error("the clusters have one address")
+		}
+	})
+}
+
 func TestATurnNeedsNoGoroutine(t *testing.T) {
 	Start(t, Settings{}).Use(t)
 	stacks := make([]byte, 1<<20)

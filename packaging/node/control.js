@@ -39,7 +39,7 @@ async function fetchReport(controlUrl) {
 /**
  * Takes a lease, which lasts until `release` or the end of this process. The signal ends only the wait for it.
  * @param {string} controlUrl
- * @param {{ start?: boolean, test?: boolean, within?: number, arguments?: string[] }} body
+ * @param {{ start?: boolean, test?: boolean, process?: string, within?: number, arguments?: string[] }} body
  * @param {AbortSignal} [signal]
  */
 async function takeLease(controlUrl, body, signal) {

@@ -1,8 +1,14 @@
 // Reaches a cluster that another process has started.
 "use strict";
 
+const { randomUUID } = require("node:crypto");
 const { Refusal, fetchAddresses, takeLease } = require("./control");
 const { checkAddress } = require("./probe");
+const { settleAbandoned } = require("./supervise");
+
+// By this name, an attached cluster refuses to be two clusters of one process. A runner that loads this module anew
+// for each file gives each its own.
+const PROCESS = randomUUID();
 
 /**
  * Takes the place of `launch` if BARNABAS_CONTROL_URL is set. With `test`, it also waits for a test's turn.
@@ -14,7 +20,10 @@ const { checkAddress } = require("./probe");
 async function attach(url, words, { test = false, signal } = {}) {
   const controlUrl = withoutTrailingSlash(url);
   try {
-    const { variables, release } = await takeLease(controlUrl, { start: true, test, arguments: words }, signal);
+    // A test that has just timed out would still count as a user.
+    if (!test) await settleAbandoned();
+    const purpose = { start: true, test, process: PROCESS, arguments: words };
+    const { variables, release } = await takeLease(controlUrl, purpose, signal);
     await checkAddress(variables).catch(async (refusal) => {
       await release();
       throw refusal;

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 import sys
+import uuid
 import warnings
 from collections.abc import Iterable, Iterator, Mapping
 from contextlib import contextmanager
@@ -20,6 +21,9 @@ from ._process import Process
 if TYPE_CHECKING:
     from typing import Self
 
+# By this name, an attached cluster refuses to be two clusters of one process.
+_PROCESS = uuid.uuid4().hex
+
 
 class Barnabas(Controls):
     """A running cluster on free ports. It ends with `close`, its `with` block, or this process.
@@ -32,6 +36,7 @@ class Barnabas(Controls):
     """Empty if an attached cluster has no schema registry."""
 
     _is_for_one_test = False
+    _takes_turns = False
     _process: Process | None = None
     _lease: Lease | None = None
 
@@ -122,7 +127,14 @@ class Barnabas(Controls):
     def _attach(self, url: str, arguments: list[str]) -> Printed:
         self.control_url = url.rstrip("/")
         with _naming_failures(f"BARNABAS_CONTROL_URL={url}"):
-            self._lease = Lease(self.control_url, start=True, test=self._is_for_one_test, arguments=arguments)
+            self._lease = Lease(
+                self.control_url,
+                start=True,
+                test=self._is_for_one_test,
+                takes_turns=self._takes_turns,
+                process=f"{_PROCESS}-{os.getpid()}",
+                arguments=arguments,
+            )
             try:
                 check_address(self._lease.printed.values)
             except BaseException:
@@ -158,6 +170,12 @@ class BarnabasForOneTest(Barnabas):
     """A cluster that one test has to itself. If it is attached, the test has its turn until `close`."""
 
     _is_for_one_test = True
+
+
+class SharedBarnabas(Barnabas):
+    """A cluster that each test uses only in its `turn`."""
+
+    _takes_turns = True
 
 
 def _repeated(flag: str, values: Iterable[str]) -> list[str]:

@@ -8,7 +8,7 @@ from typing import Any, NamedTuple
 
 import pytest
 
-from ._cluster import Barnabas, BarnabasForOneTest
+from ._cluster import Barnabas, BarnabasForOneTest, SharedBarnabas
 
 
 class _Use(NamedTuple):
@@ -36,7 +36,7 @@ def barnabas_settings() -> dict[str, Any]:
 @pytest.fixture(scope="session")
 def shared_barnabas(barnabas_settings: dict[str, Any]) -> Iterator[Barnabas]:
     """A cluster for an application that outlives a test. Its records are reset between the tests that use it."""
-    with Barnabas(**barnabas_settings) as cluster:
+    with SharedBarnabas(**barnabas_settings) as cluster:
         yield cluster
 
 

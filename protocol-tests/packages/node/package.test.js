@@ -117,6 +117,8 @@ const tests = {
     const takeTurns = (cluster) => Promise.all([cluster.run(writeAlone), cluster.run(writeAlone)]);
     await withBarnabas(takeTurns, { topics: ["t"] });
     const cluster = await startBarnabas({ topics: ["t"] });
+    await assert.rejects(startBarnabas(), /would be the same cluster/);
+    await assert.rejects(withBarnabas(writeAlone), /would be the same cluster/);
     await takeTurns(cluster);
     assert.equal(cluster.log, "");
     assert.ok((await fetch(`${cluster.schemaRegistryUrl}/subjects`)).ok);

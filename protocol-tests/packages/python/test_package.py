@@ -74,6 +74,25 @@ def test_controls_end_a_cluster_whose_warning_is_an_error(tmp_path, monkeypatch)
     assert list(tmp_path.iterdir()) == []
 
 
+@pytest.fixture(scope="module")
+def source():
+    with Barnabas() as cluster:
+        yield cluster
+
+
+def test_two_clusters_of_the_constructor(source):
+    with Barnabas() as target:
+        assert target.bootstrap_servers != source.bootstrap_servers
+
+
+def test_two_clusters_with_one_of_the_fixture(source, barnabas):
+    assert barnabas.bootstrap_servers != source.bootstrap_servers
+
+
+def test_two_clusters_with_the_shared_one(source, shared_barnabas):
+    assert shared_barnabas.bootstrap_servers != source.bootstrap_servers
+
+
 @pytest.mark.barnabas(options={"auto.create.topic.enable": "false"})
 def test_misspelled_option(barnabas):
     assert barnabas.bootstrap_servers

@@ -17,6 +17,11 @@
 //!
 //! The `--reset` of the cluster is an upper limit, and so is that of the lease within which a test
 //! runs. A test within no lease may belong to any user, so it gets the lowest limit of all.
+//!
+//! All packages that attach get the same cluster. A test that expects two, such as a source and a
+//! target, could then pass although nothing is copied. So a process is refused a second cluster
+//! while it uses one. Clusters whose tests take turns are in use only during those turns, which
+//! spares the cached applications of a suite. Any other is in use until it is closed.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -38,6 +43,10 @@ pub(super) struct Use {
     /// Whether a package would have started a new cluster.
     pub(super) is_start: bool,
     pub(super) is_test: bool,
+    /// Whether the tests that use this start take turns. Its first turn also shows that.
+    pub(super) takes_turns: bool,
+    /// A name that all starts of one process have in common.
+    pub(super) process: Option<String>,
     /// The lease with which the package has attached, if any.
     pub(super) within: Option<LeaseId>,
     pub(super) settings: TestSettings,
@@ -85,6 +94,10 @@ pub(super) struct Preparation {
     /// Why a package that would have started a cluster gets less than a new one.
     pub(super) warning: Option<&'static str>,
 }
+
+/// The refusal of a process that already uses the cluster under another lease.
+#[derive(Debug, PartialEq)]
+pub(super) struct SecondCluster;
 
 const DURING_A_TEST: &str = "another test is running on the attached cluster, whose next reset also \
                              deletes what this user writes as it starts; all attached objects \
@@ -139,8 +152,18 @@ impl Leases {
 
     /// Opens a lease. [`Self::note_reset`] must follow the reset of its preparation, before the
     /// next lease is opened.
-    pub(super) fn open(self: &Arc<Self>, new: Use, turn: Option<Turn>) -> (Lease, Preparation) {
+    pub(super) fn open(
+        self: &Arc<Self>,
+        new: Use,
+        turn: Option<Turn>,
+    ) -> Result<(Lease, Preparation), SecondCluster> {
         let mut state = self.state.lock();
+        if state.is_second_cluster(&new) {
+            return Err(SecondCluster);
+        }
+        if let Some(enclosing) = new.within.and_then(|id| state.open.get_mut(&id)) {
+            enclosing.of.takes_turns = true;
+        }
         let preparation = self.prepare(&state, &new);
         let (sender, ended) = oneshot::channel();
         state.last_id += 1;
@@ -153,7 +176,7 @@ impl Leases {
         };
         state.open.insert(id, open);
         let leases = self.clone();
-        (Lease { id, leases, ended }, preparation)
+        Ok((Lease { id, leases, ended }, preparation))
     }
 
     pub(super) fn note_reset(&self, reset: Reset) {
@@ -254,7 +277,32 @@ impl Leases {
     }
 }
 
+impl Use {
+    /// Whether this is a start whose process may use the cluster at any time, without a turn.
+    fn is_always_in_use(&self) -> bool {
+        self.is_start && !self.is_test && !self.takes_turns
+    }
+}
+
 impl State {
+    /// Tests of one process that ask for turns may be parallel, so they wait for each other instead.
+    fn is_second_cluster(&self, new: &Use) -> bool {
+        let Some(process) = self.process_of(new) else {
+            return false;
+        };
+        let others = self.open.iter().filter(|(id, _)| Some(**id) != new.within);
+        others
+            .map(|(_, it)| &it.of)
+            .filter(|it| self.process_of(it) == Some(process))
+            .any(|it| it.is_always_in_use() || (it.is_test && new.is_always_in_use()))
+    }
+
+    /// A turn belongs to the process of the lease within which it is taken.
+    fn process_of<'a>(&'a self, lease: &'a Use) -> Option<&'a str> {
+        let enclosing = lease.within.and_then(|id| self.open.get(&id));
+        enclosing.map_or(lease, |it| &it.of).process.as_deref()
+    }
+
     /// The settings of the packages that have attached.
     fn users(&self) -> impl Iterator<Item = &TestSettings> {
         let starts = self.open.values().filter(|it| it.of.is_start);
@@ -298,6 +346,8 @@ mod tests {
         Use {
             is_start: false,
             is_test: true,
+            takes_turns: false,
+            process: None,
             within: None,
             settings: TestSettings::default(),
         }
@@ -307,8 +357,8 @@ mod tests {
         Use {
             is_start: true,
             is_test: false,
-            within: None,
             settings: with_reset(reset),
+            ..test()
         }
     }
 
@@ -326,7 +376,8 @@ mod tests {
     #[track_caller]
     fn begin(leases: &Arc<Leases>, new: Use, expected: Reset) -> Lease {
         let turn = leases.wait_for_turn(&new).now_or_never();
-        let (lease, preparation) = leases.open(new, turn.expect("no other test has the turn"));
+        let turn = turn.expect("no other test has the turn");
+        let (lease, preparation) = leases.open(new, turn).unwrap();
         assert_eq!(preparation.reset, expected);
         leases.note_reset(expected);
         lease
@@ -395,16 +446,14 @@ mod tests {
         let leases = container(TestSettings::default());
         let without_resets = begin(&leases, start(Reset::None), Reset::None);
         let with_resets = begin(&leases, start(Reset::All), Reset::None);
-        let test_of = |user: &Lease| Use {
-            within: Some(user.id),
-            ..test()
-        };
-        let running = begin(&leases, test_of(&without_resets), Reset::None);
-        let waiting = leases.wait_for_turn(&test_of(&with_resets)).now_or_never();
+        let running = begin(&leases, test_within(&without_resets), Reset::None);
+        let waiting = leases
+            .wait_for_turn(&test_within(&with_resets))
+            .now_or_never();
         assert!(waiting.is_none());
         drop(running);
-        begin(&leases, test_of(&without_resets), Reset::None);
-        begin(&leases, test_of(&with_resets), Reset::Records);
+        begin(&leases, test_within(&without_resets), Reset::None);
+        begin(&leases, test_within(&with_resets), Reset::Records);
         begin(&leases, test_with_own_cluster(), Reset::Records);
     }
 
@@ -420,13 +469,60 @@ mod tests {
     #[test]
     fn a_start_that_gets_no_new_cluster_gets_a_warning() {
         let leases = container(TestSettings::default());
-        let warning_of_a_start = || leases.open(start(Reset::All), None).1.warning;
+        let warning_of_a_start = || leases.open(start(Reset::All), None).unwrap().1.warning;
         let _application = begin(&leases, start(Reset::All), Reset::None);
         assert_eq!(warning_of_a_start(), None);
         let running = begin(&leases, test(), Reset::None);
         assert_eq!(warning_of_a_start(), Some(DURING_A_TEST));
         drop(running);
         assert_eq!(warning_of_a_start(), Some(BESIDE_AN_APPLICATION));
+    }
+
+    fn in_process(name: &str, new: Use) -> Use {
+        Use {
+            process: Some(name.to_owned()),
+            ..new
+        }
+    }
+
+    fn test_within(user: &Lease) -> Use {
+        Use {
+            within: Some(user.id),
+            ..test()
+        }
+    }
+
+    #[test]
+    fn a_process_gets_no_second_cluster_beside_one_that_takes_no_turns() {
+        let leases = container(TestSettings::default());
+        let is_refused = |new| leases.open(new, None).is_err();
+        let cached = Use {
+            takes_turns: true,
+            ..in_process("suite", start(Reset::All))
+        };
+        let cached = begin(&leases, cached, Reset::None);
+        let source = begin(&leases, in_process("suite", start(Reset::All)), Reset::None);
+        assert!(is_refused(in_process("suite", start(Reset::None))));
+        assert!(is_refused(in_process("suite", test_with_own_cluster())));
+        assert!(is_refused(test_within(&cached)));
+        assert!(!is_refused(in_process("worker", start(Reset::All))));
+        drop(source);
+        assert!(!is_refused(test_within(&cached)));
+    }
+
+    #[test]
+    fn a_cluster_whose_tests_take_turns_is_in_use_only_during_them() {
+        let leases = container(TestSettings::default());
+        let another = || in_process("suite", start(Reset::All));
+        let shared = begin(&leases, another(), Reset::None);
+        let running = begin(&leases, test_within(&shared), Reset::None);
+        assert!(leases.open(another(), None).is_err());
+        drop(running);
+        let own = in_process("suite", test_with_own_cluster());
+        let running = begin(&leases, own, Reset::Records);
+        assert!(leases.open(another(), None).is_err());
+        drop(running);
+        begin(&leases, another(), Reset::Records);
     }
 
     #[test]

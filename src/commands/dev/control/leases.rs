@@ -25,7 +25,7 @@ use super::json::Json;
 use super::reset::reset_cluster;
 use super::route::{Id, Route};
 use crate::cluster::Cluster;
-use crate::leases::{Lease, LeaseId, Preparation, Turn, Use};
+use crate::leases::{Lease, LeaseId, Preparation, SecondCluster, Turn, Use};
 use crate::printed::{address_lines, warning_lines};
 use crate::probe::probe_lines;
 use crate::test_settings::TestSettings;
@@ -56,6 +56,9 @@ struct LeaseBody {
     start: bool,
     #[serde(default)]
     test: bool,
+    #[serde(default)]
+    takes_turns: bool,
+    process: Option<String>,
     within: Option<LeaseId>,
     #[serde(default)]
     arguments: Vec<String>,
@@ -94,6 +97,8 @@ async fn take(
     let new = Use {
         is_start: body.start,
         is_test: body.test,
+        takes_turns: body.takes_turns,
+        process: body.process,
         within: body.within,
         settings: arguments.settings.clone(),
     };
@@ -195,10 +200,19 @@ async fn open(
     new: Use,
     turn: Option<Turn>,
 ) -> Result<(Lease, Option<&'static str>), ApiError> {
-    let (lease, Preparation { reset, warning }) = cluster.leases.open(new, turn);
+    let (lease, Preparation { reset, warning }) = cluster.leases.open(new, turn)?;
     reset_cluster(&cluster, reset, Vec::new()).await?;
     cluster.leases.note_reset(reset);
     Ok((lease, warning))
+}
+
+impl From<SecondCluster> for ApiError {
+    fn from(_: SecondCluster) -> Self {
+        let message = "this process already uses the attached cluster through another object, and \
+                       a second one would be the same cluster: close the first, share it, or run \
+                       tests that need two clusters without BARNABAS_CONTROL_URL";
+        Self::conflict("second_cluster", message)
+    }
 }
 
 /// Returns the empty rest of the response when the lease has ended.

@@ -71,7 +71,7 @@ final class AnnotationExtension extends TurnCallbacks implements ParameterResolv
         BarnabasBuilder builder = BarnabasBuilder.of(settings);
         if (context.getTestMethod().isEmpty()) {
             // The constructors of parallel tests ask for the cluster of their class at the same time.
-            return store(context).getOrComputeIfAbsent(settings, it -> builder.start(), Barnabas.class);
+            return store(context).getOrComputeIfAbsent(settings, it -> builder.startShared(), Barnabas.class);
         }
         Barnabas cluster = builder.startForOneTest();
         store(context).put(settings, cluster);

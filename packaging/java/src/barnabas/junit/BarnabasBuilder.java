@@ -93,6 +93,11 @@ public final class BarnabasBuilder {
         return startOrAttach(Lease.Kind.START);
     }
 
+    /** The same for a cluster that each test uses only in its turn. */
+    Barnabas startShared() {
+        return startOrAttach(Lease.Kind.SHARED_START);
+    }
+
     /** The same for a single test. An attached cluster serves no other test until it is closed. */
     Barnabas startForOneTest() {
         return startOrAttach(Lease.Kind.START_AND_TEST);

@@ -9,6 +9,7 @@ import java.net.HttpURLConnection;
 import java.time.Duration;
 import java.util.List;
 import java.util.Set;
+import java.util.UUID;
 import java.util.concurrent.ConcurrentHashMap;
 
 /** A claim on a running cluster. It lasts until it is released, or until its connection closes with this process. */
@@ -16,6 +17,8 @@ final class Lease {
     enum Kind {
         /** Takes the place of a start. */
         START,
+        /** The same for a cluster that each test uses only in its turn. */
+        SHARED_START,
         /** One test's turn, for which it may have to wait without a limit. */
         TEST,
         /** Takes the place of a test's own cluster. */
@@ -24,6 +27,9 @@ final class Lease {
 
     /** The garbage collector would close the connection of a lease that is no longer referenced. */
     private static final Set<Lease> OPEN = ConcurrentHashMap.newKeySet();
+
+    /** By this name, an attached cluster refuses to be two clusters of one process. */
+    private static final String PROCESS = UUID.randomUUID().toString();
 
     private final ControlApi api;
     private final HttpURLConnection connection;
@@ -44,11 +50,13 @@ final class Lease {
     /** The enclosing lease is that with which the caller has attached, or null. */
     static Lease acquire(ControlApi api, Kind kind, List<String> arguments, Lease enclosing) {
         boolean isStart = kind != Kind.TEST;
-        boolean isTest = kind != Kind.START;
+        boolean isTest = kind == Kind.TEST || kind == Kind.START_AND_TEST;
+        boolean takesTurns = kind == Kind.SHARED_START;
+        String process = isStart ? PROCESS : null;
         String[] words = arguments.toArray(String[]::new);
         Long within = enclosing == null ? null : Long.valueOf(enclosing.id);
-        String format = "{'start': %s, 'test': %s, 'within': %s, 'arguments': %s}";
-        String request = ControlApi.json(format, isStart, isTest, within, words);
+        String format = "{'start': %s, 'test': %s, 'takes_turns': %s, 'process': %s, 'within': %s, 'arguments': %s}";
+        String request = ControlApi.json(format, isStart, isTest, takesTurns, process, within, words);
         Duration timeout = isTest ? ControlApi.NO_TIMEOUT : DevProcess.START_TIMEOUT;
         try {
             HttpURLConnection connection = api.open("POST", "/leases", request, timeout);

@@ -52,7 +52,7 @@ final class SpringSupport implements ContextCustomizerFactory {
     private record Customizer(BarnabasTest settings) implements ContextCustomizer {
         @Override
         public void customizeContext(ConfigurableApplicationContext context, MergedContextConfiguration merged) {
-            Barnabas cluster = BarnabasBuilder.of(settings).start();
+            Barnabas cluster = BarnabasBuilder.of(settings).startShared();
             var lifecycle = new ClusterLifecycle(context, cluster);
             context.addApplicationListener(lifecycle);
             var beans = (DefaultSingletonBeanRegistry) context.getBeanFactory();

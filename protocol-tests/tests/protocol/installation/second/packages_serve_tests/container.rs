@@ -12,6 +12,9 @@ pub(super) struct DevContainer {
     control_url: String,
 }
 
+/// A part of the refusal of a process that attaches twice.
+pub(super) const SECOND_CLUSTER: &str = "a second one would be the same cluster";
+
 impl DevContainer {
     /// Starts one broker with a schema registry. Returns nothing and skips the test if no container
     /// engine runs.

@@ -10,7 +10,7 @@ use protocol_tests::process::RunningProgram;
 use protocol_tests::skip_unless_barnabas;
 use protocol_tests::wait::wait_until;
 
-use super::container::{DevContainer, check_refusal_of_a_foreign_port};
+use super::container::{DevContainer, SECOND_CLUSTER, check_refusal_of_a_foreign_port};
 use super::project::{LIMIT, Project};
 
 const JAVA: &str = r#"java -XX:TieredStopAtLevel=1 -XX:+UseSerialGC -Djava.io.tmpdir="$TMPDIR""#;
@@ -220,6 +220,9 @@ fn java_tests_attach_to_a_container() {
         "Cannot attach to the cluster of BARNABAS_CONTROL_URL=",
     );
     assert_contains(&output, "--first-node-id");
+    let two_clusters = junit("junit-example", "-c TwoClustersTest");
+    let output = project.run_failing(&format!("{variables}; {two_clusters}"));
+    assert_contains(&output, SECOND_CLUSTER);
     check_refusal_of_a_foreign_port(&project, &junit("junit-example", "-c GreetingsTest"));
 }
 

@@ -4,7 +4,7 @@ use std::fs;
 
 use protocol_tests::skip_unless_barnabas;
 
-use super::container::{DevContainer, check_refusal_of_a_foreign_port};
+use super::container::{DevContainer, SECOND_CLUSTER, check_refusal_of_a_foreign_port};
 use super::project::Project;
 use crate::installation::source;
 
@@ -107,6 +107,18 @@ fn python_tests_attach_to_a_container() {
     }
     let text = project.run_failing(&format!("{pytest} test_package.py -k missed_record"));
     assert!(text.contains("started at offset 1 after 1"), "{text}");
+    project.expect(
+        &format!("{PYTEST} test_package.py -k two_clusters"),
+        " 3 passed",
+    );
+    let text = project.run_failing(&format!(
+        "{pytest} test_package.py -k two_clusters --maxfail=3"
+    ));
+    assert!(text.contains(SECOND_CLUSTER), "{text}");
+    assert!(
+        text.contains(" 1 failed") && text.contains(" 2 errors"),
+        "{text}"
+    );
     let text = project.run_failing(&format!("{pytest} test_orders.py"));
     assert!(
         text.contains("start `barnabas dev` with --nodes=3"),

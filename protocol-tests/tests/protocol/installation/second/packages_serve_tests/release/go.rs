@@ -2,7 +2,7 @@
 
 use protocol_tests::skip_unless_barnabas;
 
-use super::super::container::{DevContainer, check_refusal_of_a_foreign_port};
+use super::super::container::{DevContainer, SECOND_CLUSTER, check_refusal_of_a_foreign_port};
 use super::super::project::Project;
 
 const WITH_PATH: &str = r#"env PATH="$PWD/packaging""#;
@@ -53,4 +53,8 @@ fn go_tests_attach_to_a_container() {
         &format!("{variables}; packaging/test -test.run Resets"),
         "PASS",
     );
+    let text = project.run_failing(&format!(
+        "{variables}; packaging/test -test.run TwoClusters"
+    ));
+    assert_eq!(text.matches(SECOND_CLUSTER).count(), 2, "{text}");
 }
