@@ -89,7 +89,7 @@ pub struct Broker {
     process: Option<RunningProgram>,
     directory: TempDir,
     /// The IP address of the listeners. Only nodes of a cluster have another than 127.0.0.1.
-    pub(crate) host: String,
+    pub host: String,
     port: u16,
     pub(crate) controller_port: u16,
     settings: Vec<(String, String)>,

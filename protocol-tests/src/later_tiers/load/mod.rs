@@ -26,8 +26,14 @@ use hdrhistogram::Histogram;
 /// The time limit for a response.
 pub(crate) const PATIENCE: Duration = Duration::from_secs(60);
 
+pub(crate) const LOOPBACK: &str = "127.0.0.1";
+
 pub fn connect(port: u16) -> io::Result<TcpStream> {
-    let stream = TcpStream::connect(("127.0.0.1", port))?;
+    connect_to(LOOPBACK, port)
+}
+
+fn connect_to(host: &str, port: u16) -> io::Result<TcpStream> {
+    let stream = TcpStream::connect((host, port))?;
     stream.set_nodelay(true)?;
     stream.set_read_timeout(Some(PATIENCE))?;
     stream.set_write_timeout(Some(PATIENCE))?;

@@ -11,13 +11,14 @@ use rustls::ClientConfig;
 use super::batch::Batch;
 use super::frames::{ProduceFrame, TopicIdPartition, i32_at, produced_offset, set_correlation_id};
 use super::stream::LoadStream;
-use super::{LoadTotals, connect, invalid};
+use super::{LOOPBACK, LoadTotals, connect, invalid};
 
 const READ: usize = 64 << 10;
 
 /// A Produce load with a constant number of requests in flight.
 #[derive(Clone, Debug)]
 pub struct ProduceLoad {
+    pub host: String,
     pub port: u16,
     /// The settings for TLS; `None` without it.
     pub tls: Option<Arc<ClientConfig>>,
@@ -34,6 +35,7 @@ impl ProduceLoad {
     /// A load of one request for each partition, with acks=1.
     pub fn new(port: u16, targets: Vec<TopicIdPartition>, batch: Batch) -> Self {
         Self {
+            host: LOOPBACK.to_owned(),
             port,
             tls: None,
             targets,
@@ -85,7 +87,7 @@ impl LoadConnection {
     fn open(load: &ProduceLoad, target: TopicIdPartition) -> io::Result<Self> {
         let frame = ProduceFrame::new(target, &load.batch, load.acks).bytes;
         Ok(Self {
-            stream: LoadStream::open(load.port, load.tls.as_ref())?,
+            stream: LoadStream::open_at(&load.host, load.port, load.tls.as_ref())?,
             frames: frame.repeat(load.depth),
             frame: frame.len(),
             depth: load.depth as u64,

@@ -12,7 +12,7 @@ use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, ServerName};
 use rustls::{ClientConfig, ClientConnection, RootCertStore, StreamOwned};
 
-use super::{connect, invalid};
+use super::{LOOPBACK, connect_to, invalid};
 
 /// The bytes that are received at once before they are decrypted.
 const RECEIVED: usize = 256 << 10;
@@ -44,7 +44,15 @@ pub fn tls_config(directory: &Path) -> io::Result<Arc<ClientConfig>> {
 impl LoadStream {
     /// Connects, and performs the handshake if there are settings for TLS.
     pub fn open(port: u16, tls: Option<&Arc<ClientConfig>>) -> io::Result<Self> {
-        let stream = connect(port)?;
+        Self::open_at(LOOPBACK, port, tls)
+    }
+
+    pub(super) fn open_at(
+        host: &str,
+        port: u16,
+        tls: Option<&Arc<ClientConfig>>,
+    ) -> io::Result<Self> {
+        let stream = connect_to(host, port)?;
         let Some(config) = tls else {
             return Ok(Self::Plain(stream));
         };

@@ -102,7 +102,7 @@ fn wait_for_connection(port: u16, began: Instant) -> io::Result<()> {
     Ok(())
 }
 
-fn wait_until_fetched(
+pub(super) fn wait_until_fetched(
     port: u16,
     target: TopicIdPartition,
     offset: i64,

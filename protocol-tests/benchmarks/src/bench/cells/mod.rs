@@ -12,10 +12,12 @@ mod footprint;
 mod groups;
 mod latency;
 mod life;
+mod many_disks;
 mod orders;
 mod partitions;
 mod produce;
 mod replay;
+mod round_trips;
 mod shares;
 pub(super) mod side_by_side;
 mod sustained;
@@ -257,6 +259,10 @@ pub const ALL: &[Cell] = &[
     life::CRASH,
     cluster::CLUSTER,
     sustained::SUSTAINED,
+    sustained::SLOW_DISK,
+    many_disks::MANY_DISKS,
+    round_trips::ZONES,
+    round_trips::REGIONS,
     partitions::CLUSTER,
     partitions::NODE,
 ];

@@ -1,5 +1,5 @@
-//! Finds the highest rate that three nodes sustain with a p99 under 100 ms, while their logs are larger
-//! than their memory and retention deletes segments. Limiting the memory needs root.
+//! Finds the highest rate that three nodes sustain with a p99 under 100 ms while retention deletes
+//! segments, with logs that are larger than their memory or on slow disks. Both need root.
 
 use std::time::{Duration, Instant};
 use std::{io, thread};
@@ -16,6 +16,7 @@ use uuid::Uuid;
 use super::cluster::{REPLICAS, pids, produce_to_each_node, warm_up};
 use super::{Cell, Figure, Measurement, ProcessLifetime};
 use crate::bench::contestant::{Contestant, ContestantKind};
+use crate::bench::slow_disk::SlowDisk;
 use crate::bench::warm_up::{COMPILER_PERCENT, measure_compiler_share};
 
 pub(super) const SUSTAINED: Cell = Cell {
@@ -35,48 +36,77 @@ pub(super) const SUSTAINED: Cell = Cell {
     uses_other_processes: true,
     excluded: &[ContestantKind::Control, ContestantKind::Kafka],
     once: &ContestantKind::ALL,
-    run: |it| measure(it),
+    run: |it| measure_with_little_memory(it),
     ..Cell::COMMON
 };
 
+pub(super) const SLOW_DISK: Cell = Cell {
+    name: "slow-disk",
+    title: "the same with a disk of 60 MB/s and syncs of 10 ms for each node",
+    run: |it| measure_on_slow_disks(it),
+    ..SUSTAINED
+};
+
 const NODE_MEMORY_BYTES: u64 = 1536 << 20;
-/// A node has three partitions of this size.
-const RETENTION_BYTES: u64 = 640 << 20;
+const SEGMENT_BYTES: u64 = 64 << 20;
 const BATCH_BYTES: u32 = 64 << 10;
 const P99_MAX: Duration = Duration::from_millis(100);
 const STEP_SECONDS: u32 = 10;
 
-fn measure(contestant: &Contestant) -> io::Result<Measurement> {
+fn measure_with_little_memory(contestant: &Contestant) -> io::Result<Measurement> {
     let limits = ["1", "2", "3"].map(|name| MemoryLimit::new(name, NODE_MEMORY_BYTES));
     let limits = io::Result::<Vec<_>>::from_iter(limits)?;
-    let mut cluster = contestant.prepare_cluster(3);
-    for id in cluster.ids() {
-        cluster
-            .node_mut(id)
-            .set_option("log.retention.check.interval.ms", "1000");
-        cluster
-            .node_mut(id)
-            .set_option("log.initial.task.delay.ms", "1000");
+    let mut cluster = prepare_cluster(contestant);
+    cluster.start_all();
+    for (limit, pid) in limits.iter().zip(pids(&cluster)) {
+        limit.add_process(pid)?;
+    }
+    measure(contestant, &cluster, 10 * SEGMENT_BYTES)
+}
+
+fn measure_on_slow_disks(contestant: &Contestant) -> io::Result<Measurement> {
+    let disks = io::Result::<Vec<_>>::from_iter((0..3).map(|_| SlowDisk::mount()))?;
+    let mut cluster = prepare_cluster(contestant);
+    for (id, disk) in (1..).zip(&disks) {
+        let node = cluster.node_mut(id);
+        node.set_option("metadata.log.dir", &node.log_dir().display().to_string());
+        node.set_option("log.dirs", &disk.log_dir());
     }
     cluster.start_all();
-    let pids = pids(&cluster);
-    for (limit, pid) in limits.iter().zip(&pids) {
-        limit.add_process(*pid)?;
+    measure(contestant, &cluster, 2 * SEGMENT_BYTES)
+}
+
+fn prepare_cluster(contestant: &Contestant) -> Cluster {
+    let mut cluster = contestant.prepare_cluster(3);
+    for id in cluster.ids() {
+        let node = cluster.node_mut(id);
+        node.set_option("log.retention.check.interval.ms", "1000");
+        node.set_option("log.initial.task.delay.ms", "1000");
     }
+    cluster
+}
+
+/// Each node has three partitions of `retention_bytes`.
+fn measure(
+    contestant: &Contestant,
+    cluster: &Cluster,
+    retention_bytes: u64,
+) -> io::Result<Measurement> {
+    let pids = pids(cluster);
     let batch = Batch::new(BATCH_BYTES as usize, 64);
-    warm_up(&cluster, &[(&Batch::new(1 << 10, 1), 3000), (&batch, 100)])?;
+    warm_up(cluster, &[(&Batch::new(1 << 10, 1), 3000), (&batch, 100)])?;
     let options = [
         ("min.insync.replicas", "2"),
-        ("retention.bytes", &RETENTION_BYTES.to_string()),
-        ("segment.bytes", &(RETENTION_BYTES / 10).to_string()),
+        ("retention.bytes", &retention_bytes.to_string()),
+        ("segment.bytes", &SEGMENT_BYTES.to_string()),
     ];
     let topic = cluster.create_topic_on("sustained", REPLICAS, &options);
-    let retained = RETENTION_BYTES / u64::from(BATCH_BYTES);
+    let retained = retention_bytes / u64::from(BATCH_BYTES);
     // The first pass is not timed: in a virtual machine, it mostly waits for memory from the host.
-    produce_to_each_node(&cluster, topic, &batch, retained)?;
+    produce_to_each_node(cluster, topic, &batch, retained)?;
     let began = Instant::now();
     let mut batches = 2 * retained;
-    produce_to_each_node(&cluster, topic, &batch, retained)?;
+    produce_to_each_node(cluster, topic, &batch, retained)?;
     let unpaced = u32::try_from(u128::from(retained) * 1000 / began.elapsed().as_millis())
         .map_err(invalid)?;
     let mb_per_s = |rate: u32| 3.0 * f64::from(rate) * f64::from(BATCH_BYTES) / 1e6;
@@ -84,7 +114,7 @@ fn measure(contestant: &Contestant) -> io::Result<Measurement> {
         let before = working_cpu_time(&pids)?;
         let (compiler_percent, p99) = measure_compiler_share(&pids, || {
             // A single step can fall between two rolls of segments.
-            let mut step = || run_step(&cluster, topic, &batch, rate, &mut batches);
+            let mut step = || run_step(cluster, topic, &batch, rate, &mut batches);
             let first = step()?;
             Ok(if first < P99_MAX {
                 first.max(step()?)

@@ -30,15 +30,7 @@ fn produce_load(broker: &Broker, batch: Batch, depth: usize) -> ProduceLoad {
         topic,
         partition: 0,
     };
-    let mut load = ProduceLoad {
-        port: broker.port(),
-        tls: None,
-        targets: vec![target],
-        batch,
-        acks: 1,
-        depth,
-        requests: 64,
-    };
+    let mut load = ProduceLoad::new(broker.port(), vec![target], batch).with_requests(64, depth);
     // The first requests open files and allocate buffers that later ones reuse.
     produce::run(&load).unwrap();
     load.requests = REQUESTS;
