@@ -63,7 +63,7 @@ type Results = BTreeMap<PartitionKey, Fetched>;
 /// Copies partitions from one leader.
 pub(super) struct Fetcher {
     id: FetcherId,
-    /// The log directory of its partitions, unless that is offline.
+    /// The log directory of its partitions, if they cannot be in several.
     dir: Option<Arc<LogDir>>,
     manager: Arc<ReplicaManager>,
     config: FetcherConfig,
@@ -167,9 +167,14 @@ impl Fetcher {
         manager: Arc<ReplicaManager>,
     ) -> Self {
         assignment.mark_changed();
+        let dir = match id.dir {
+            Some(own) => manager.dirs.dir(own),
+            None if manager.dirs.paths().len() == 1 => manager.dirs.dirs().pop(),
+            None => None,
+        };
         Self {
             link: LeaderLink::new(id.clone(), config, connector),
-            dir: manager.dirs.dir(id.dir),
+            dir,
             id,
             manager,
             config,
@@ -562,9 +567,17 @@ impl Fetcher {
 
     /// Applies a response to its partitions: appends records, truncates logs, and delays the
     /// partitions that have failed.
-    async fn apply_results(&mut self, results: Results) {
+    ///
+    /// Unfinished writes hold locks and permits of their partitions and directories. So while there
+    /// are any, this task waits for nothing else that needs a disk: if that disk hung, the writes
+    /// would not be polled, and would hold up the fetcher that replaces this one.
+    async fn apply_results(&mut self, mut results: Results) {
         let mut writes = FuturesUnordered::new();
         let mut truncations = Vec::new();
+        for key in find_missed_markers(&self.partitions, &results).await {
+            results.remove(&key);
+            truncations.push((key, Some(Truncation::AfterMissedMarker)));
+        }
         let mut out_of_range = Vec::new();
         let mut moved_to_tier = Vec::new();
         self.worker_time
@@ -573,22 +586,14 @@ impl Fetcher {
             let followed = &self.partitions[&key];
             let partition = followed.partition.clone();
             let position = followed.position;
-            let first_fetched = followed.first_fetched_offset;
-            if let Fetched::Records(records) = &fetched
-                && partition
-                    .misses_marker(&position, first_fetched, &records.batches)
-                    .await
-            {
-                truncations.push((key, Some(Truncation::AfterMissedMarker)));
-                continue;
-            }
             match fetched {
                 Fetched::Records(records) => {
                     if self.worker_time.is_turn_over() {
                         tokio::task::yield_now().await;
                         self.worker_time.begin_turn();
                     }
-                    writes.extend(self.begin_write(partition, position, records));
+                    let may_block = writes.is_empty() || self.dir.is_some();
+                    writes.extend(self.begin_write(partition, position, records, may_block));
                 }
                 Fetched::Diverging { epoch, end_offset } => {
                     let own_end = partition.reader().end_offset_of_epoch(epoch);
@@ -635,15 +640,21 @@ impl Fetcher {
         }
     }
 
-    /// Stores records as far as that needs no wait, and returns the rest of the work.
+    /// Stores records as far as that needs no wait, and returns the rest of the work. `may_block`
+    /// is whether the append may run on this thread.
     fn begin_write(
         &mut self,
         partition: Arc<Partition>,
         position: FollowerPosition,
         records: FetchedRecords,
+        may_block: bool,
     ) -> Option<BoxFuture<'static, (PartitionKey, Result<(), FollowerFault>)>> {
         let began = clock::now();
-        let inline_bytes_max = self.worker_time.inline_bytes_max(began);
+        let inline_bytes_max = if may_block {
+            self.worker_time.inline_bytes_max(began)
+        } else {
+            0
+        };
         let mut write = Box::pin(async move {
             let stored = partition.store_fetched(position, records, inline_bytes_max);
             (partition.key(), stored.await)
@@ -760,6 +771,28 @@ impl Fetcher {
             debug!(%partition, leader = leader.0, %cause, "a fetch of a partition failed")
         }
     }
+}
+
+/// The partitions whose fetched records show that their log lacks a marker.
+async fn find_missed_markers(
+    partitions: &BTreeMap<PartitionKey, Followed>,
+    results: &Results,
+) -> Vec<PartitionKey> {
+    let mut found = Vec::new();
+    for (key, fetched) in results {
+        let Fetched::Records(FetchedRecords { batches, .. }) = fetched else {
+            continue;
+        };
+        let it = &partitions[key];
+        if it
+            .partition
+            .misses_marker(&it.position, it.first_fetched_offset, batches)
+            .await
+        {
+            found.push(*key);
+        }
+    }
+    found
 }
 
 fn record_bytes(fetched: &Fetched) -> usize {

@@ -27,7 +27,8 @@ pub(super) struct FetcherId {
     pub(super) host: String,
     pub(super) port: u16,
     pub(super) index: u32,
-    pub(super) dir: DirectoryId,
+    /// The directory that has this fetcher to itself.
+    pub(super) dir: Option<DirectoryId>,
 }
 
 /// A response, with the connection for the next request.

@@ -1,6 +1,7 @@
 //! Replication: followers copy the logs of their leaders, and leaders report who is in sync.
 //!
 //! - `tasks`: starts the tasks of replication, and assigns partitions to fetchers.
+//! - `slow_dirs`: decides which log directories get fetchers of their own.
 //! - `config`: the options of the fetchers.
 //! - `assignment`: the partitions of a fetcher, and their changes.
 //! - `fetcher`: fetches from one leader.
@@ -25,6 +26,7 @@ mod follower_throttle;
 pub(crate) mod held_leaders;
 mod leader_link;
 mod missed_markers;
+mod slow_dirs;
 pub mod stats;
 mod tasks;
 mod truncation;

@@ -1,6 +1,6 @@
 //! Starts the tasks of replication, and assigns each partition that this node follows to a fetcher
-//! for its leader (ReplicaFetcherManager). Each log directory has its own fetchers, since its disk
-//! may hang.
+//! for its leader (ReplicaFetcherManager). The log directories share `num.replica.fetchers`
+//! fetchers for each leader, except for slow ones, which get one each (see `slow_dirs`).
 
 use std::collections::{BTreeMap, HashSet};
 use std::sync::Arc;
@@ -11,6 +11,7 @@ use super::assignment::{AssignedPartitions, FetcherAssignment};
 use super::config::FetcherConfig;
 use super::fetcher::Fetcher;
 use super::leader_link::FetcherId;
+use super::slow_dirs::{DirChange, SlowDirs};
 use crate::changed_partitions::PartitionKey;
 use crate::manager::ReplicaManager;
 use crate::partition::Partition;
@@ -43,6 +44,7 @@ impl ReplicaManager {
             tasks: tasks.on_workers(workers),
             running: BTreeMap::new(),
             basis: None,
+            slow_dirs: SlowDirs::new(&self.dirs),
         };
         let this = self.clone();
         let group = tasks.clone();
@@ -68,6 +70,7 @@ struct Fetchers {
     /// The brokers and `num.replica.fetchers` at the last assignment. While they stay the same,
     /// only a change of a partition moves it to another fetcher.
     basis: Option<(Brokers, i32)>,
+    slow_dirs: SlowDirs,
 }
 
 /// Selects the fetcher of a partition. Unlike a [`FetcherId`], it stays the same when the leader
@@ -76,16 +79,38 @@ struct Fetchers {
 struct FetcherKey {
     leader: NodeId,
     index: u32,
-    dir: DirectoryId,
+    dir: Option<DirectoryId>,
 }
 
 impl Fetchers {
     async fn follow_metadata(&mut self) {
         let mut images = self.manager.effective_image.subscribe();
         images.mark_changed();
-        while images.changed().await.is_ok() {
+        loop {
+            tokio::select! {
+                biased;
+                change = self.slow_dirs.next_change() => self.prepare_for(change),
+                changed = images.changed() => {
+                    if changed.is_err() {
+                        return;
+                    }
+                }
+            }
             let image = images.borrow_and_update().clone();
             self.assign_partitions(&image);
+        }
+    }
+
+    /// Ends the fetchers that a change of a directory makes useless, and has all partitions assigned
+    /// again.
+    fn prepare_for(&mut self, change: DirChange) {
+        self.basis = None;
+        match change {
+            // A shared fetcher may be waiting for that disk, and would not notice a new assignment.
+            // So a new one takes its place. When the old one continues, it appends nothing that
+            // the new one has appended (see `Partition::check_position`), and then ends.
+            DirChange::Separated => self.running.retain(|id, _| id.dir.is_some()),
+            DirChange::Returned(dir) => self.running.retain(|id, _| id.dir != Some(dir)),
         }
     }
 
@@ -170,25 +195,26 @@ impl Fetchers {
             // A broker in controlled shutdown stops fetching the partitions whose ISR it has left,
             // so that it does not catch up and delay their commits again.
             if has_leader && (!is_stopping || state.isr.contains(&node)) {
-                let dir = partition.dir();
-
-                // Each log directory gets its own range of fetcher numbers, which appear in the
-                // client id.
-                let paths = self.manager.dirs.paths().iter();
-                let dirs_before: u32 = paths.take_while(|it| *it != dir.path()).map(|_| 1).sum();
-                let index = dirs_before
-                    .wrapping_mul(fetchers.max(1).unsigned_abs())
-                    .wrapping_add(fetcher_index(&partition, fetchers));
-                let fetcher = FetcherKey {
-                    leader: state.leader,
-                    index,
-                    dir: dir.id(),
-                };
+                let fetcher = self.fetcher_of(&partition, state.leader, fetchers);
                 let assigned = followed.entry(fetcher).or_default();
                 assigned.insert(partition.key(), (partition, state.leader_epoch));
             }
         }
         followed
+    }
+
+    fn fetcher_of(&self, partition: &Partition, leader: NodeId, fetchers: i32) -> FetcherKey {
+        let shared = fetchers.max(1).unsigned_abs();
+        let dir = partition.dir().id();
+        let (index, dir) = match self.slow_dirs.position_if_separated(dir) {
+            // The index appears in the client id, so it follows those of the shared fetchers.
+            Some(position) => (
+                shared.wrapping_add(position.try_into().unwrap_or(0)),
+                Some(dir),
+            ),
+            None => (fetcher_index(partition, shared), None),
+        };
+        FetcherKey { leader, index, dir }
     }
 }
 
@@ -212,10 +238,10 @@ fn fetcher_id(
 }
 
 /// Spreads the partitions over `num.replica.fetchers` fetchers. Topic ids are random.
-fn fetcher_index(partition: &Partition, fetchers: i32) -> u32 {
+fn fetcher_index(partition: &Partition, fetchers: u32) -> u32 {
     let [first_byte, ..] = partition.topic_id.0.0;
     let number = u32::from(first_byte) + partition.name.partition.unsigned_abs();
-    number % fetchers.max(1).unsigned_abs()
+    number % fetchers
 }
 
 #[cfg(test)]
@@ -253,6 +279,7 @@ mod tests {
             tasks: Tasks::new(),
             running: BTreeMap::new(),
             basis: None,
+            slow_dirs: SlowDirs::new(&manager.dirs),
         };
         // The test takes the place of the fetcher, which would take the changes first.
         let empty =
@@ -261,7 +288,7 @@ mod tests {
         let key = FetcherKey {
             leader: LEADER,
             index: 0,
-            dir: manager.dirs.dirs()[0].id(),
+            dir: None,
         };
         let id = fetcher_id(key, "PLAINTEXT", &image).unwrap();
         fetchers.running.insert(id, sender);

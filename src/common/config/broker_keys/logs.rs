@@ -143,7 +143,8 @@ macro_rules! log_keys {
     "log.cleaner.max.compaction.lag.ms": i64 = "9223372036854775807", AtLeast(1), ClusterWide;
 
     // Replication
-    /// The number of fetchers with which a log directory copies from one leader. Each has one or two connections.
+    /// The number of fetchers that copy from one leader, each with one or two connections. A log
+    /// directory that is slow gets a further one to itself.
     "num.replica.fetchers" num_replica_fetchers: i32 = "1", Any, ClusterWide;
     /// The number of bytes of one partition that a follower requests.
     "replica.fetch.max.bytes" replica_fetch_max_bytes: i32 = "1048576", AtLeast(0), ReadOnly;

@@ -77,6 +77,9 @@ impl History {
         for (state, count) in broker.transactions.count_by_state().await {
             out.add(Metric::TransactionalIds, &[&state.into()], count);
         }
+        let sessions = broker.fetch_sessions.stats();
+        out.set(Metric::FetchSessions, sessions.sessions);
+        out.set(Metric::FetchSessionPartitions, sessions.partitions);
         share_state::collect(out, broker);
         share_partitions::collect(out, &broker.shares, caps);
     }

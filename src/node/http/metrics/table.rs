@@ -266,6 +266,10 @@ metrics! {
         FailedIsrUpdates: Counter "kafka_server_replicamanager_failedisrupdates_total";
         /// Most committed records that a follower on this node lacks.
         FollowerLag: Gauge "kafka_server_replicafetchermanager_maxlag" [clientId];
+        /// Fetch sessions of consumers and followers, of max.incremental.fetch.session.cache.slots.
+        FetchSessions: Gauge "kafka_server_fetchsessioncache_numincrementalfetchsessions";
+        /// Partitions in these sessions.
+        FetchSessionPartitions: Gauge "kafka_server_fetchsessioncache_numincrementalfetchpartitionscached";
     }
     "Partitions" {
         /// Partitions of a topic.

@@ -55,6 +55,12 @@ pub struct FetchSessionCache {
     sessions: Box<ReadMostly<HashMap<i32, CachedSession>>>,
 }
 
+/// The contents of the cache, for metrics.
+pub struct CacheStats {
+    pub sessions: usize,
+    pub partitions: usize,
+}
+
 /// A fetch session in the cache, with the data that determines when it is evicted.
 struct CachedSession {
     session: Arc<Mutex<FetchSession>>,
@@ -254,6 +260,14 @@ impl FetchSessionCache {
         drop(open);
         let session_use = SessionUse::Existing { session, epoch };
         Ok(FetchContext::new(partitions, session_use))
+    }
+
+    pub fn stats(&self) -> CacheStats {
+        let cache = self.sessions.read();
+        CacheStats {
+            sessions: cache.len(),
+            partitions: cache.values().map(|it| it.last_use.lock().size).sum(),
+        }
     }
 
     pub fn close(&self, id: i32) {
