@@ -7,6 +7,7 @@ use std::sync::{Arc, Weak};
 use parking_lot::{Mutex, RwLock};
 use tokio::sync::watch;
 
+use super::background::compaction_queue::CompactionQueue;
 use super::background_work::{BackgroundWork, PendingDeletion};
 use super::changed_partitions::ChangedPartitions;
 use super::cleaner_stats;
@@ -18,6 +19,7 @@ use super::partition::replica_move::MoveQueue;
 use super::pending_updates::PendingUpdates;
 use super::quota::{ReplicationQuota, Side};
 use super::remote_tier::RemoteTier;
+use super::throttler::Throttler;
 use super::traffic::{DepartedTraffic, TrafficCounts};
 use barnabas_base::{FastMap, LeaderEpoch, NodeId, TopicId, TopicPartition};
 use barnabas_config::options::Options;
@@ -76,6 +78,9 @@ pub struct ReplicaManager {
     /// The last progress that the recovery of a log has reported.
     pub(super) last_recovery: Mutex<Option<(TopicPartition, RecoveryProgress)>>,
     pub(super) cleaner_stats: Mutex<cleaner_stats::CleanerStatsRecorder>,
+    pub(super) compactions: CompactionQueue,
+    /// Limits the I/O of all compactions together.
+    pub(super) cleaner_throttler: Throttler,
     pub(super) moves: MoveQueue,
     /// Changes whenever a log directory fails.
     pub(super) dir_failures: watch::Sender<()>,
@@ -109,6 +114,8 @@ impl ReplicaManager {
             has_outdated_proof: AtomicBool::new(false),
             last_recovery: Mutex::default(),
             cleaner_stats: Mutex::default(),
+            compactions: CompactionQueue::default(),
+            cleaner_throttler: Throttler::default(),
             moves: MoveQueue::default(),
             dir_failures: watch::Sender::default(),
             lost_leader: LostLeader::default(),

@@ -246,6 +246,7 @@ impl ReplicaManager {
         self.leader_quota.apply_options(clock::now());
         self.follower_quota.apply_options(clock::now());
         self.background.cleaning.options_changed.notify_one();
+        self.compactions.wake();
         let mut reconfigure = |topic: &Topic, index| {
             if let Some(update) = self.update_for(pending, topic, index) {
                 update.reconfigured.insert((topic.id, index));

@@ -1,15 +1,13 @@
 //! Compacts logs in the background, like Kafka's LogCleaner. Rounds are at least
 //! `log.cleaner.backoff.ms` apart and visit partitions that changed or have records that became old
-//! enough. The log with the highest ratio of dirty bytes comes first.
+//! enough. Among the logs that a round finds in a directory, the dirtiest comes first.
 
 use std::collections::HashSet;
-use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 use futures_util::future::BoxFuture;
-use parking_lot::Mutex;
 
 use super::dir_jobs::NextVisits;
 use crate::changed_partitions::{PartitionKey, WallClockMs};
@@ -17,8 +15,6 @@ use crate::cleaner_stats::{CleanerStats, UncleanableLogs, as_percent, recopy_per
 use crate::manager::ReplicaManager;
 use crate::partition::config::duration_from_ms;
 use crate::partition::{FetchIsolation, Partition};
-use crate::throttler::Throttler;
-use barnabas_base::DirectoryId;
 use barnabas_base::logging::{debug, error, info};
 use barnabas_config::BrokerConfig;
 use barnabas_log::clean::cleanable::CleanableRange;
@@ -30,7 +26,6 @@ use barnabas_log::dirs::log_dir::LogDir;
 use barnabas_log::fault::Fault;
 use barnabas_log::record_ages::RecordAges;
 use barnabas_os::clock;
-use barnabas_os::disk_watch::DiskWatch;
 use barnabas_os::memory;
 use barnabas_os::tasks::{self, Tasks};
 
@@ -42,9 +37,9 @@ const PROGRESS_INTERVAL: Duration = Duration::from_secs(10);
 const THROTTLE_STEP_BYTES: u64 = 64 << 10;
 
 /// A partition whose log has enough dirty records to be compacted.
-struct Candidate {
-    partition: Arc<Partition>,
-    dir: Arc<LogDir>,
+pub(super) struct Candidate {
+    pub(super) partition: Arc<Partition>,
+    pub(super) dir: Arc<LogDir>,
     part: CleanableRange,
     /// The generation of the partition's compaction lock in which `part` was selected.
     generation: u32,
@@ -170,6 +165,7 @@ impl ReplicaManager {
         let group = tasks.clone();
         let work = async move { this.run_log_cleaner(&group).await };
         tasks.spawn("log-cleaner", work);
+        tasks.spawn("compactions", self.clone().run_compactions(tasks.clone()));
     }
 
     pub fn cleaner_stats(&self) -> CleanerStats {
@@ -198,12 +194,10 @@ impl ReplicaManager {
     }
 
     async fn run_log_cleaner(self: Arc<Self>, tasks: &Tasks) {
-        // Directories take turns, since the options limit the threads, memory and I/O of the whole
-        // node.
-        let turns = Arc::new(tokio::sync::Mutex::new(()));
-        let job = |dir, keys| -> BoxFuture<'static, _> {
+        let job = |_, keys| -> BoxFuture<'static, _> {
             let this = self.clone();
-            Box::pin(this.clean_dir_in_turn(dir, keys, turns.clone(), tasks.clone()))
+            let visited = tasks::spawn_blocking(move || this.queue_candidates(keys));
+            Box::pin(async { visited.await.unwrap_or_default() })
         };
         let pause = || duration_from_ms(self.options.current().config.log_cleaner_backoff_ms);
         self.run_job_rounds(
@@ -216,92 +210,28 @@ impl ReplicaManager {
         .await;
     }
 
-    /// Waits until no other directory is being compacted, and compacts partitions of this one.
-    async fn clean_dir_in_turn(
-        self: Arc<Self>,
-        dir: DirectoryId,
-        keys: HashSet<PartitionKey>,
-        turns: Arc<tokio::sync::Mutex<()>>,
-        tasks: Tasks,
-    ) -> NextVisits {
-        let Some(dir) = self.dirs.dir(dir) else {
-            return Vec::new();
-        };
-
-        // If the disk of this directory hangs, its turn is given up so that the other directories
-        // are still compacted. The job itself cannot be cancelled, and is awaited without the turn.
-        let turn = turns.lock().await;
-        let mut cleaning = pin!(self.clean_partitions(keys, &tasks));
-        tokio::select! {
-            biased;
-            visits = &mut cleaning => return visits,
-            () = dir.watch.wait_until(DiskWatch::is_hanging) => drop(turn),
-        }
-        cleaning.await
-    }
-
-    /// Compacts the partitions that need it. Returns the partitions to check again without a
-    /// change, with the wall-clock time in milliseconds.
-    async fn clean_partitions(
-        self: &Arc<Self>,
-        keys: HashSet<PartitionKey>,
-        tasks: &Tasks,
-    ) -> NextVisits {
-        let this = self.clone();
-        let checked = tasks::spawn_blocking(move || this.candidates_and_next_checks(keys)).await;
-        let (mut candidates, next) = checked.unwrap_or_default();
-        // Workers take candidates from the end.
-        candidates.sort_by(|a, b| a.part.dirty_ratio().total_cmp(&b.part.dirty_ratio()));
-        let ratios = candidates.iter().map(|it| it.part.dirty_ratio());
-        self.cleaner_stats.lock().begin_round(ratios);
-        let threads = self.options.current().config.log_cleaner_threads;
-        let threads = usize::try_from(threads).unwrap_or(0).min(candidates.len());
-        let shared = Arc::new(CleaningRound {
-            candidates: Mutex::new(candidates),
-            throttler: Throttler::default(),
-            tasks: tasks.clone(),
-        });
-        let workers = (0..threads).map(|_| {
-            let this = self.clone();
-            let shared = shared.clone();
-            tasks::spawn_blocking(move || this.clean_candidates(&shared))
-        });
-        for ended in futures_util::future::join_all(workers).await {
-            if ended.is_err() {
-                self.cleaner_stats.lock().record_panic();
-                error!(
-                    "a log was not compacted, because the compaction panicked; this is a bug in the broker"
-                );
-            }
-        }
-        next
-    }
-
-    fn candidates_and_next_checks(
-        &self,
-        keys: HashSet<PartitionKey>,
-    ) -> (Vec<Candidate>, NextVisits) {
+    /// Queues the partitions that need a compaction. Returns the partitions to check again without
+    /// a change, with the wall-clock time in milliseconds.
+    fn queue_candidates(&self, keys: HashSet<PartitionKey>) -> NextVisits {
         let mut candidates = Vec::new();
         let mut next = Vec::new();
         for key in keys {
-            let Some(partition) = self.partition(key.0, key.1) else {
+            let partition = self.partition(key.0, key.1);
+            let Some(partition) = partition.filter(|_| !self.compactions.postpone_if_busy(key))
+            else {
                 continue;
             };
             let (candidate, next_ms) = partition.candidate_and_next_check_ms();
             candidates.extend(candidate);
             next.extend(next_ms.map(|next_ms| (key, next_ms)));
         }
-        (candidates, next)
-    }
-
-    /// The loop of one cleaner thread: compacts the logs of the round until none is left.
-    fn clean_candidates(&self, round: &CleaningRound) {
-        let next = || round.candidates.lock().pop();
-        while let Some(candidate) = next()
-            && !round.tasks.is_stopping()
-        {
-            self.clean_candidate(&candidate, round);
+        candidates.sort_by(|a, b| b.part.dirty_ratio().total_cmp(&a.part.dirty_ratio()));
+        let ratios = candidates.iter().map(|it| it.part.dirty_ratio());
+        self.cleaner_stats.lock().begin_round(ratios);
+        if self.options.current().config.log_cleaner_threads > 0 {
+            self.compactions.add(candidates);
         }
+        next
     }
 
     /// Applies retention, and compacts a log as far as that is due, without waiting for a round.
@@ -311,11 +241,6 @@ impl ReplicaManager {
             partition.apply_retention();
             return;
         }
-        let round = CleaningRound {
-            candidates: Mutex::default(),
-            throttler: Throttler::default(),
-            tasks: tasks.clone(),
-        };
 
         // This changes the generation, so that a regular round drops a range which it has chosen
         // before this compaction.
@@ -326,21 +251,21 @@ impl ReplicaManager {
             && compacted_from < Some(candidate.part.first_dirty)
         {
             compacted_from = Some(candidate.part.first_dirty);
-            self.compact(&candidate, &round);
+            self.compact(&candidate, tasks);
         }
     }
 
     /// Compacts a log under its compaction lock. If the chosen range is outdated, as after a
     /// truncation, the partition is queued again instead.
-    fn clean_candidate(&self, candidate: &Candidate, round: &CleaningRound) {
+    pub(super) fn clean_candidate(&self, candidate: &Candidate, tasks: &Tasks) {
         match candidate.partition.compaction.begin(candidate.generation) {
-            Some(_running) => self.compact(candidate, round),
+            Some(_running) => self.compact(candidate, tasks),
             None => candidate.partition.queue_for_cleanup(),
         }
     }
 
     /// Compacts the chosen range of one log. The caller holds the compaction lock of the partition.
-    fn compact(&self, candidate: &Candidate, round: &CleaningRound) {
+    fn compact(&self, candidate: &Candidate, tasks: &Tasks) {
         let Candidate {
             partition, part, ..
         } = candidate;
@@ -383,11 +308,10 @@ impl ReplicaManager {
                         let options = self.options.current();
                         options.config.log_cleaner_io_max_bytes_per_second
                     };
-                    round
-                        .throttler
-                        .throttle(throttled, rate, &round.tasks, is_interrupted);
+                    self.cleaner_throttler
+                        .throttle(throttled, rate, tasks, is_interrupted);
                 }
-                if round.tasks.is_stopping() || is_interrupted() || !partition.may_be_cleaned() {
+                if tasks.is_stopping() || is_interrupted() || !partition.may_be_cleaned() {
                     CleaningSignal::Stop
                 } else {
                     CleaningSignal::Continue
@@ -411,13 +335,6 @@ impl ReplicaManager {
             Err(CleaningError::Fault(fault)) => partition.handle_clean_fault(fault),
         }
     }
-}
-
-/// What the cleaner threads of one round share: the logs that remain, and the limit of their I/O.
-struct CleaningRound {
-    candidates: Mutex<Vec<Candidate>>,
-    throttler: Throttler,
-    tasks: Tasks,
 }
 
 /// Divides the memory for compaction between the worker threads.

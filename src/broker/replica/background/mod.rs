@@ -5,10 +5,12 @@
 //! - `rounds`: visits the partitions that need periodic work.
 //! - `retention`: deletes old segments.
 //! - `log_cleaner`: compacts logs.
+//! - `compaction_queue`: shares the threads of the cleaner among all directories.
 //! - `producer_expiry`: removes the state of inactive producers.
-//! - `on_demand`: these three at once, after a jump of the clock.
+//! - `on_demand`: retention, compaction and expiry at once, after a jump of the clock.
 //! - `late_transactions`: warns of transactions that hang.
 
+pub(crate) mod compaction_queue;
 mod dir_jobs;
 mod late_transactions;
 mod log_cleaner;
