@@ -51,6 +51,18 @@ impl HeldCalls {
         Self(inject(broker, calls, "delay_enter=600s", files))
     }
 
+    /// The same for a file that does not exist yet.
+    #[track_caller]
+    pub fn of_future_file(broker: &Broker, calls: &str, file: PathBuf) -> Self {
+        Self(inject(broker, calls, "delay_enter=600s", &[file]))
+    }
+
+    #[track_caller]
+    pub fn wait_for_call(&self) {
+        let found = poll(LIMIT, || self.0.output().contains('(').then_some(()));
+        found.expect("a call is held");
+    }
+
     #[track_caller]
     pub fn release(self) {
         self.0.signal(Signal::SIGINT);

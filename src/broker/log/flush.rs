@@ -17,6 +17,22 @@ use super::producers::snapshot;
 use super::read::floor_segment;
 use super::resume_points::LogPosition;
 use barnabas_base::invariant::Invariant;
+use barnabas_os::disk::File;
+
+/// The largest page size of the supported machines.
+const PAGE_BYTES_MAX: u64 = 64 << 10;
+
+/// The beginning of a segment, which can be written to the disk without the lock of its log.
+pub struct FilledPages {
+    file: Arc<File>,
+    len: u64,
+}
+
+impl FilledPages {
+    pub fn start_writing(&self) {
+        self.file.start_writing(self.len);
+    }
+}
 
 impl Log {
     /// Writes the producer state as the snapshot at `offset`. The next flush syncs the file.
@@ -35,6 +51,16 @@ impl Log {
         let active = self.active_segment();
         self.flush
             .begin(active, self.log_end_offset(), &self.dir, &self.cache)
+    }
+
+    /// The part of the active segment that further appends will not touch. A page is locked while
+    /// its write is prepared, so an append to the last one would have to wait.
+    pub fn filled_pages(&self) -> Result<FilledPages, Fault> {
+        let active = self.active_segment();
+        Ok(FilledPages {
+            file: active.log.open_for_reading()?,
+            len: active.size() / PAGE_BYTES_MAX * PAGE_BYTES_MAX,
+        })
     }
 
     pub(super) fn has_unsynced_records(&self) -> bool {

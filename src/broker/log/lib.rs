@@ -61,7 +61,7 @@ mod epoch_file;
 pub mod excerpt;
 pub mod fault;
 pub mod file_cache;
-mod flush;
+pub mod flush;
 pub mod flush_state;
 pub mod index;
 mod large_batches;

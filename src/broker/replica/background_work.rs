@@ -46,6 +46,8 @@ pub(crate) struct BackgroundWork {
     pub(super) retention: ChangedPartitions,
     /// Compacted partitions that may have new records to compact.
     pub(super) cleaning: ChangedPartitions,
+    /// Partitions on a slow disk whose latest appends are not being written yet.
+    pub(super) write_behind: ChangedPartitions,
     /// Partitions with the state of producers, which expires.
     pub(super) producers: ChangedPartitions,
     /// Led partitions with an open transaction, which may hang.

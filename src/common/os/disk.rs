@@ -612,6 +612,14 @@ impl File {
         })
     }
 
+    /// Asks the kernel to begin writing the dirty pages among the first `len` bytes. This makes
+    /// nothing durable, and leaves any error to the next [`Self::sync_data`].
+    pub fn start_writing(&self, len: u64) {
+        if len > 0 && !skips_syncs() {
+            system::start_writing(self, len);
+        }
+    }
+
     /// Unlike a drop, reports the failure of a file system that stores a file only when it is
     /// closed.
     pub fn close(self) -> io::Result<()> {

@@ -65,6 +65,7 @@ pub struct DiskWatch {
     period: AtomicBool,
     state: AtomicU8,
     state_changed: Notify,
+    has_been_slow: AtomicBool,
     has_monitor: AtomicBool,
     is_monitor_asleep: AtomicBool,
     wake_monitor: Notify,
@@ -101,6 +102,7 @@ impl DiskWatch {
             period: false.into(),
             state: (DiskState::Working as u8).into(),
             state_changed: Notify::new(),
+            has_been_slow: AtomicBool::new(false),
             has_monitor: false.into(),
             is_monitor_asleep: false.into(),
             wake_monitor: Notify::new(),
@@ -155,6 +157,11 @@ impl DiskWatch {
             return false;
         }
         self.state() == DiskState::Working
+    }
+
+    /// Whether the disk has been slow at any time since the start.
+    pub fn has_been_slow(&self) -> bool {
+        self.has_been_slow.load(SeqCst)
     }
 
     pub fn is_hanging(&self) -> bool {
@@ -304,6 +311,8 @@ impl DiskWatch {
             let previous = self.state();
             if state != previous {
                 self.state.store(state as u8, SeqCst);
+                // The first change is always one from working to slow or worse.
+                self.has_been_slow.store(true, SeqCst);
                 self.state_changed.notify_waiters();
             }
             on_tick(previous, state);

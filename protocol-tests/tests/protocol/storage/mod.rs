@@ -21,6 +21,7 @@ mod second {
     mod built_in_dump_log_matches_kafka;
     mod clients_leave_descriptors_to_the_node;
     mod compaction_matches_kafka;
+    mod disks_share_the_node;
     mod kafka_dump_log_finds_no_error;
     mod kafka_log_directories_are_usable;
     mod lost_writes_leave_no_holes;

@@ -7,6 +7,7 @@
 //! - `log_cleaner`: compacts logs.
 //! - `compaction_queue`: shares the threads of the cleaner among all directories.
 //! - `producer_expiry`: removes the state of inactive producers.
+//! - `write_behind`: keeps the queue of a slow disk short.
 //! - `on_demand`: retention, compaction and expiry at once, after a jump of the clock.
 //! - `late_transactions`: warns of transactions that hang.
 
@@ -19,3 +20,4 @@ mod on_demand;
 mod producer_expiry;
 mod retention;
 mod rounds;
+mod write_behind;

@@ -320,6 +320,7 @@ impl Partition {
             if appended.rolled {
                 self.background.request_flush(&self.name);
             }
+            self.count_for_write_behind(appended.size);
             has_grown |= !appended.is_duplicate;
         }
         if !has_grown {

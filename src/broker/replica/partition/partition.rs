@@ -6,7 +6,7 @@
 
 use std::ops::Deref;
 use std::ops::Range;
-use std::sync::atomic::{AtomicBool, AtomicI32, AtomicI64, AtomicU8, Ordering, fence};
+use std::sync::atomic::{AtomicBool, AtomicI32, AtomicI64, AtomicU8, AtomicUsize, Ordering, fence};
 use std::sync::{Arc, OnceLock};
 use std::time::Instant;
 
@@ -80,6 +80,7 @@ pub(crate) enum Removal {
 pub(crate) struct Durability {
     /// Records below this offset must be flushed before they are acknowledged.
     pub(crate) required_end_offset: AtomicI64,
+    pub(crate) bytes_since_write_behind: AtomicUsize,
     /// Whether the timer for `flush.ms` is running.
     pub(super) is_flush_scheduled: AtomicBool,
     /// Whether a task waits for its turn to flush.

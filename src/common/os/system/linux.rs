@@ -130,6 +130,16 @@ pub(crate) fn evict(file: &impl AsFd) {
     let _ = posix_fadvise(file, 0, 0, PosixFadviseAdvice::POSIX_FADV_DONTNEED);
 }
 
+/// Begins to write the dirty pages among the first `len` bytes of a file.
+pub(crate) fn start_writing(file: &impl AsFd, len: u64) {
+    let descriptor = file.as_fd().as_raw_fd();
+    let len = len.try_into().unwrap_or(0);
+    // The flags that wait must not be added: they would take the error of a failed write, which
+    // the kernel reports only once, away from fsync(2).
+    // SAFETY: the call takes only numbers, and accesses no memory of this process.
+    unsafe { libc::sync_file_range(descriptor, 0, len, libc::SYNC_FILE_RANGE_WRITE) };
+}
+
 /// Allocates the first `bytes` of a file without writing them.
 pub(crate) fn allocate(file: &impl AsFd, bytes: u64) -> io::Result<()> {
     let len = bytes.try_into().map_err(|_| io::ErrorKind::FileTooLarge)?;

@@ -102,6 +102,9 @@ pub(crate) fn can_read_cached() -> bool {
 )]
 pub(crate) fn evict(_file: &impl AsFd) {}
 
+/// Does nothing: only Linux can start a write without waiting for it.
+pub(crate) fn start_writing(_file: &impl AsFd, _len: u64) {}
+
 /// Allocates the first `bytes` of a file without content, by writing zeros.
 pub(crate) fn allocate(file: &impl AsFd, bytes: u64) -> io::Result<()> {
     const STEP_BYTES: usize = 256 << 10;
