@@ -1,7 +1,7 @@
 //! Writes the markers of prepared transactions to their partitions, on this broker and on others
 //! (TransactionMarkerChannelManager). It retries for as long as this broker is their coordinator.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -13,8 +13,9 @@ use super::group_coordinator::GroupCoordinator;
 use super::journal::{marker_batch, producer_error};
 use super::leaders::LeaderConnections;
 use super::lost_state;
+use super::outboxes::Outboxes;
+use super::remote_markers::RemoteMarker;
 use super::txn::TxnMachine;
-use super::txn::records::by_topic;
 use super::txn::requests::{Event, Marker, MarkersMissing, MarkersWritten, WriteMarkers};
 use barnabas_base::logging::warn;
 use barnabas_base::{Backoff, NodeId, TopicPartition};
@@ -22,9 +23,6 @@ use barnabas_metadata::names::GROUP_METADATA_TOPIC;
 use barnabas_os::clock;
 use barnabas_os::tasks::Tasks;
 use barnabas_protocol::error::ErrorCode;
-use barnabas_protocol::messages::txn_markers::{
-    WritableTxnMarker, WritableTxnMarkerTopic, WriteTxnMarkersRequest,
-};
 use barnabas_replica::TransactionVerification;
 use barnabas_replica::fault::PartitionFault;
 use barnabas_replica::manager::ReplicaManager;
@@ -45,7 +43,8 @@ pub struct MarkerWriter {
     pub(super) node: NodeId,
     pub(super) replicas: Arc<ReplicaManager>,
     pub(super) groups: Arc<GroupCoordinator>,
-    pub(super) leaders: LeaderConnections,
+    pub(super) leaders: Arc<LeaderConnections>,
+    pub(super) outboxes: Arc<Outboxes<RemoteMarker>>,
     pub(super) tasks: Tasks,
 }
 
@@ -132,37 +131,14 @@ impl MarkerWriter {
             partitions.retain(|_| !results.next().is_some_and(is_final));
             return partitions;
         }
-        let request = markers_request(marker, &partitions);
-        let response = Box::pin(self.leaders.call(leader, &request))
+        let remote = RemoteMarker {
+            marker,
+            partitions: partitions.clone(),
+        };
+        self.outboxes
+            .send(leader, remote)
             .await
-            .unwrap_or_default();
-        let mut done = BTreeSet::new();
-        let not_led = [
-            ErrorCode::NotLeaderOrFollower,
-            ErrorCode::UnknownTopicOrPartition,
-        ]
-        .map(ErrorCode::code);
-        for topic in response.markers.iter().flat_map(|marker| &marker.topics) {
-            if topic
-                .partitions
-                .iter()
-                .any(|it| not_led.contains(&it.error_code))
-            {
-                self.leaders.record_refusal(leader);
-            }
-            let denied = ErrorCode::ClusterAuthorizationFailed.code();
-            if topic.partitions.iter().any(|it| it.error_code == denied) {
-                let broker = format_args!("broker {leader}");
-                self.leaders.denial.log(broker, "transactions cannot end");
-            }
-            let results = topic
-                .partitions
-                .iter()
-                .filter(|it| is_final(ErrorCode::check(it.error_code)));
-            done.extend(results.map(|it| (topic.name.as_str(), it.partition_index)));
-        }
-        partitions.retain(|it| !done.contains(&(&*it.topic, it.partition)));
-        partitions
+            .unwrap_or(partitions)
     }
 
     /// Appends a marker to a partition that this broker leads, and waits until it is committed.
@@ -257,7 +233,7 @@ impl MarkerWriter {
 
 /// Whether a partition needs no further attempt. It never accepts the marker after a later epoch of
 /// the producer has written to it.
-fn is_final(result: Result<(), ErrorCode>) -> bool {
+pub(super) fn is_final(result: Result<(), ErrorCode>) -> bool {
     matches!(result, Ok(()) | Err(ErrorCode::InvalidProducerEpoch))
 }
 
@@ -279,29 +255,5 @@ pub(super) fn retriable_error(fault: PartitionFault) -> ErrorCode {
         | PartitionFault::Write(_)
         | PartitionFault::Remote(_)
         | PartitionFault::Panicked => ErrorCode::KafkaStorageError,
-    }
-}
-
-fn markers_request(marker: Marker, partitions: &[TopicPartition]) -> WriteTxnMarkersRequest {
-    let topics = by_topic(partitions).map(|topic| WritableTxnMarkerTopic {
-        name: topic.name,
-        partition_indexes: topic.partitions,
-    });
-    let mut entry = WritableTxnMarker {
-        producer_id: marker.producer.id.0,
-        producer_epoch: marker.producer.epoch,
-        transaction_result: marker.commit,
-        coordinator_epoch: marker.coordinator_epoch,
-        topics: topics.collect(),
-        decided_ms: marker.decided_ms.unwrap_or(-1),
-        may_be_repeated: marker.may_be_repeated,
-        ..Default::default()
-    };
-    if marker.has_next_epoch {
-        entry.set_has_next_epoch();
-    }
-    WriteTxnMarkersRequest {
-        markers: vec![entry],
-        ..Default::default()
     }
 }

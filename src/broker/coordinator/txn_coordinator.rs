@@ -5,10 +5,6 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use kafka_protocol::messages::add_partitions_to_txn_request::{
-    AddPartitionsToTxnTopic, AddPartitionsToTxnTransaction,
-};
-use kafka_protocol::messages::{AddPartitionsToTxnRequest, TopicName, TransactionalId};
 use tokio::sync::{RwLock, RwLockWriteGuard, Semaphore};
 
 use super::group_coordinator::GroupCoordinator;
@@ -17,13 +13,15 @@ use super::leaders::{ImageSource, LeaderConnections};
 use super::lost_state::decisions::LastDecisions;
 use super::lost_state::partial_aborts::PartialAborts;
 use super::markers::MarkerWriter;
+use super::outboxes::Outboxes;
 use super::shards::{self, ShardOptions, Shards};
-use super::txn::records::{TxnRecord, TxnState, by_topic};
+use super::txn::records::{TxnRecord, TxnState};
 use super::txn::requests::{
     AddMode, AddPartitions, AwaitCompletion, CountTransactions, ListTransactions,
     ListedTransaction, WriteMarkers,
 };
 use super::txn::{TxnMachine, TxnSettings};
+use super::{remote_additions, remote_markers};
 use barnabas_base::{NodeId, TopicId};
 use barnabas_client::{ConnectionPool, NodeConnector};
 use barnabas_config::BrokerConfig;
@@ -52,9 +50,9 @@ const MARKER_POLL_INTERVAL: Duration = Duration::from_millis(1);
 /// Sends requests to the transactional ids whose partitions this node leads.
 pub struct TxnCoordinator {
     shards: Shards<TxnMachine>,
-    /// The connections for AddPartitionsToTxn. Markers use their own, because these requests may
-    /// wait for markers, and could otherwise occupy all connections that the markers need.
-    coordinators: LeaderConnections,
+    /// Sends AddPartitionsToTxn. Markers use other connections, because these requests may wait for
+    /// markers, and could otherwise occupy all connections that the markers need.
+    additions: Arc<Outboxes<AddPartitions>>,
     /// The delay before AddPartitionsToTxn is sent to another broker again after
     /// CONCURRENT_TRANSACTIONS.
     retry_backoff: Duration,
@@ -89,8 +87,9 @@ impl TxnCoordinator {
                 time(config.request_timeout_ms),
             )
         };
-        let leaders = connections(format!("broker-{node}-txn-marker-sender"));
+        let leaders = Arc::new(connections(format!("broker-{node}-txn-marker-sender")));
         let coordinators = connections(format!("AddPartitionsManager-client-{node}"));
+        let additions = remote_additions::outboxes(coordinators, tasks.clone());
         let features = image.clone();
         let completion_wait = time(config.add_partitions_to_txn_retry_backoff_max_ms);
         let settings = Arc::new(TxnSettings {
@@ -124,6 +123,7 @@ impl TxnCoordinator {
                 node,
                 replicas,
                 groups,
+                outboxes: remote_markers::outboxes(leaders.clone(), tasks.clone()),
                 leaders,
                 tasks,
             }),
@@ -131,7 +131,7 @@ impl TxnCoordinator {
         };
         Self {
             shards,
-            coordinators,
+            additions,
             retry_backoff: time(config.add_partitions_to_txn_retry_backoff_ms),
             completion_wait,
             waiting_broker_requests: Semaphore::new(WAITING_BROKER_REQUESTS_MAX),
@@ -273,67 +273,14 @@ impl TxnCoordinator {
         // would wait.
         let deadline = clock::now() + self.completion_wait;
         loop {
-            let codes = Box::pin(self.add_partitions_at(leader, request)).await;
+            let Some(codes) = Box::pin(self.additions.send(leader, request.clone())).await else {
+                return vec![ErrorCode::NetworkException; request.partitions.len()];
+            };
             if !codes.contains(&ErrorCode::ConcurrentTransactions) || clock::now() >= deadline {
                 return codes;
             }
             clock::sleep(self.retry_backoff).await;
         }
-    }
-
-    /// Sends AddPartitionsToTxn to the coordinator on another broker, once. A partition that has no
-    /// result in the response gets NETWORK_EXCEPTION.
-    async fn add_partitions_at(&self, leader: NodeId, request: &AddPartitions) -> Vec<ErrorCode> {
-        let topics = by_topic(&request.partitions).map(|topic| {
-            AddPartitionsToTxnTopic::default()
-                .with_name(TopicName(topic.name.to_string().into()))
-                .with_partitions(topic.partitions)
-        });
-        let transaction = AddPartitionsToTxnTransaction::default()
-            .with_transactional_id(TransactionalId(request.transactional_id.to_string().into()))
-            .with_producer_id(request.producer.id.0.into())
-            .with_producer_epoch(request.producer.epoch)
-            .with_verify_only(request.mode == AddMode::VerifyOnly)
-            .with_topics(topics.collect());
-        let message = AddPartitionsToTxnRequest::default().with_transactions(vec![transaction]);
-        let response = self
-            .coordinators
-            .call(leader, &message)
-            .await
-            .unwrap_or_default();
-        if response.error_code == ErrorCode::ClusterAuthorizationFailed.code() {
-            let denial = &self.coordinators.denial;
-            let broker = format_args!("broker {leader}");
-            denial.log(broker, "transactional writes cannot be verified");
-            // The producer's own permissions are not the cause (AddPartitionsToTxnManager).
-            return vec![ErrorCode::InvalidTxnState; request.partitions.len()];
-        }
-        let mut codes = BTreeMap::new();
-        for topic in response
-            .results_by_transaction
-            .iter()
-            .flat_map(|it| &it.topic_results)
-        {
-            for result in &topic.results_by_partition {
-                codes.insert(
-                    (topic.name.as_str(), result.partition_index),
-                    result.partition_error_code,
-                );
-            }
-        }
-        if codes
-            .values()
-            .any(|code| *code == ErrorCode::NotCoordinator.code())
-        {
-            self.coordinators.record_refusal(leader);
-        }
-        let found = request
-            .partitions
-            .iter()
-            .map(|it| ErrorCode::from_code(*codes.get(&(&*it.topic, it.partition))?));
-        found
-            .map(|code| code.unwrap_or(ErrorCode::NetworkException))
-            .collect()
     }
 
     /// Whether some transactions of this node cannot be served yet, since their partition is

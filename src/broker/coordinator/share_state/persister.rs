@@ -18,8 +18,9 @@ use super::requests::{
     StoredState, WriteState,
 };
 use super::wire::StateCall;
-use super::writes::{CALLS_PER_MESSAGE, Outboxes, PendingWrite, WriteQueues};
+use super::writes::{PendingWrite, WriteQueues};
 use crate::leaders::LeaderConnections;
+use crate::outboxes::{Outboxes, PARTITIONS_PER_MESSAGE, SendMessage};
 use barnabas_base::{Backoff, NodeId};
 use barnabas_client::{ConnectionPool, NodeConnector};
 use barnabas_config::BrokerConfig;
@@ -46,7 +47,7 @@ pub struct Persister {
     /// Keeps the writes of each share partition in order.
     queues: Arc<WriteQueues>,
     /// Combines the writes for other brokers into messages.
-    outboxes: Arc<Outboxes>,
+    outboxes: Arc<Outboxes<WriteState>>,
 }
 
 /// Where the coordinator of a share partition runs.
@@ -73,9 +74,13 @@ impl Persister {
             shards.effect_context.image.clone(),
             Duration::from_millis(config.request_timeout_ms.unsigned_abs().into()).min(RETRY_TIME),
         ));
+        let connections = brokers.clone();
+        let send: SendMessage<WriteState> = Box::new(move |(node, _), writes| {
+            Box::pin(call_remote(connections.clone(), *node, writes))
+        });
         Self {
             queues: Arc::new(WriteQueues::new(shards.tasks.clone())),
-            outboxes: Arc::new(Outboxes::new(shards.tasks.clone())),
+            outboxes: Outboxes::new(shards.tasks.clone(), send),
             coordinator,
             brokers,
             create_topic: create_topic.into(),
@@ -129,9 +134,9 @@ impl Persister {
             let result = match self.route(&write.key) {
                 Route::Local(index) => self.coordinator.call_at(index, write.clone()).await,
                 Route::Remote(node) => {
-                    let brokers = self.brokers.clone();
-                    let send = move |writes| call_remote(brokers.clone(), node, writes);
-                    self.outboxes.send(node, write.clone(), send).await
+                    let address = (node, write.key.group.clone());
+                    let sent = self.outboxes.send(address, write.clone()).await;
+                    sent.unwrap_or_else(|| Err(ErrorCode::CoordinatorNotAvailable.into()))
                 }
                 Route::NoLeader => Err(ErrorCode::CoordinatorNotAvailable.into()),
                 Route::NoTopic => Err(Box::pin(self.create_topic()).await),
@@ -162,7 +167,7 @@ impl Persister {
             let mut positions = Vec::new();
             let mut attempts = Vec::new();
             for ((route, _), all) in by_route {
-                for chunk in all.chunks(CALLS_PER_MESSAGE) {
+                for chunk in all.chunks(PARTITIONS_PER_MESSAGE) {
                     positions.extend_from_slice(chunk);
                     let chunk = chunk.iter().map(|at| calls[*at].clone()).collect();
                     attempts.push(Box::pin(self.call_once(route, chunk)));

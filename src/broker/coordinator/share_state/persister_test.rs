@@ -11,7 +11,7 @@ use tokio::task::yield_now;
 use super::machine_test::{key, write};
 use super::ranges::tests::range;
 use super::requests::{InitializeState, ReadState, WriteState};
-use super::writes::{Outboxes, PendingWrite, WriteQueues};
+use super::writes::{PendingWrite, WriteQueues};
 use crate::testkit::{TestGroupNode, new_topic_records, topic_id};
 use barnabas_base::{LeaderEpoch, NodeId};
 use barnabas_metadata::names::SHARE_GROUP_STATE_TOPIC;
@@ -152,32 +152,4 @@ async fn waiting_writes_fail_when_the_node_stops() {
         ErrorCode::CoordinatorNotAvailable
     );
     assert!(queues.is_empty());
-}
-
-#[tokio::test]
-async fn writes_to_one_broker_share_a_message_and_get_their_own_results() {
-    let outboxes = Arc::new(Outboxes::new(Tasks::new()));
-    let gate = Gate::new();
-    let result_for = |partition: i32| match partition % 2 {
-        0 => Ok(()),
-        _ => Err(ErrorCode::FencedStateEpoch.into()),
-    };
-    let sends = (0..10).map(|partition| {
-        let gate = gate.clone();
-        let send = move |writes: Vec<WriteState>| {
-            let results = writes
-                .iter()
-                .map(|it| result_for(it.key.partition))
-                .collect();
-            gate.clone().pass(writes.len()).map(|()| results)
-        };
-        outboxes.send(NodeId(partition / 7), write(key(partition), 0, &[]), send)
-    });
-    gate.permits.add_permits(10);
-    assert_eq!(
-        join_all(sends).await,
-        Vec::from_iter((0..10).map(result_for))
-    );
-    assert_eq!(*gate.sent.lock(), [7, 3]);
-    assert!(outboxes.is_empty());
 }

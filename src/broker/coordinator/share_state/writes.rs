@@ -16,16 +16,13 @@ use parking_lot::Mutex;
 use tokio::sync::oneshot;
 
 use super::requests::{SharePartitionKey, WriteState};
+use crate::outboxes::Item;
 use barnabas_base::{FastMap, NodeId};
 use barnabas_os::tasks::Tasks;
 use barnabas_protocol::error::{ErrorCode, Refusal};
 
-/// The most share partitions in one message.
-pub(super) const CALLS_PER_MESSAGE: usize = 1000;
 /// The most ranges in a merged write, which keeps it far below the size limit of a batch.
 const MERGED_RANGES_MAX: usize = 10_000;
-/// The most messages with writes of one group that are on their way to one broker.
-const MESSAGES_IN_FLIGHT_MAX: usize = 4;
 
 type Written = Result<(), Refusal>;
 
@@ -209,90 +206,20 @@ fn or_stopped(received: Result<Written, oneshot::error::RecvError>) -> Written {
     received.unwrap_or_else(|_| Err(ErrorCode::CoordinatorNotAvailable.into()))
 }
 
-/// The writes on their way to other brokers, by broker and group, since a message has one group.
-pub(super) struct Outboxes {
-    boxes: Mutex<FastMap<(NodeId, Arc<str>), Outbox>>,
-    tasks: Tasks,
-}
+impl Item for WriteState {
+    /// A message has the writes of one group.
+    type Address = (NodeId, Arc<str>);
+    type Id = SharePartitionKey;
+    type Outcome = Written;
 
-/// The writes of one group that wait to be sent to one broker.
-#[derive(Default)]
-struct Outbox {
-    writes: VecDeque<Waiting<WriteState>>,
-    /// The number of tasks that send them.
-    senders: usize,
-}
+    const MESSAGES_IN_FLIGHT_MAX: usize = 4;
+    const PREFERS_OWN_MESSAGE: bool = false;
 
-impl Outboxes {
-    pub(super) fn new(tasks: Tasks) -> Self {
-        Self {
-            boxes: Mutex::default(),
-            tasks,
-        }
+    fn id(&self) -> SharePartitionKey {
+        self.key.clone()
     }
 
-    /// Sends a write once, together with others if they wait. `send` sends one message.
-    pub(super) async fn send<S, F>(
-        self: &Arc<Self>,
-        node: NodeId,
-        write: WriteState,
-        send: S,
-    ) -> Written
-    where
-        S: Fn(Vec<WriteState>) -> F + Send + 'static,
-        F: Future<Output = Vec<Written>> + Send + 'static,
-    {
-        let address = (node, write.key.group.clone());
-        let (sender, receiver) = oneshot::channel();
-        let needs_sender = {
-            let mut boxes = self.boxes.lock();
-            let outbox = boxes.entry(address.clone()).or_default();
-            // If the outbox is not empty, a task is already due to take its writes, including this
-            // one. At the limit of tasks, the first one to finish its message takes it.
-            let needs_sender = outbox.writes.is_empty() && outbox.senders < MESSAGES_IN_FLIGHT_MAX;
-            outbox.senders += usize::from(needs_sender);
-            outbox.writes.push_back((write, sender));
-            needs_sender
-        };
-        if needs_sender {
-            let this = self.clone();
-            self.tasks
-                .spawn_until_stopped("share-state-sender", async move {
-                    while let Some((writes, senders)) = this.take(&address) {
-                        let sending = send(writes);
-                        for (result, sender) in sending.await.into_iter().zip(senders) {
-                            let _ = sender.send(result);
-                        }
-                    }
-                });
-        }
-        let received = self.tasks.until_stopped(receiver).await;
-        received.map_or_else(
-            || Err(ErrorCode::CoordinatorNotAvailable.into()),
-            or_stopped,
-        )
-    }
-
-    /// Removes the writes for one message. If there is none, the sender must end.
-    fn take(
-        &self,
-        address: &(NodeId, Arc<str>),
-    ) -> Option<(Vec<WriteState>, Vec<oneshot::Sender<Written>>)> {
-        let mut boxes = self.boxes.lock();
-        let outbox = boxes.get_mut(address)?;
-        if !outbox.writes.is_empty() {
-            let count = outbox.writes.len().min(CALLS_PER_MESSAGE);
-            return Some(outbox.writes.drain(..count).unzip());
-        }
-        outbox.senders -= 1;
-        if outbox.senders == 0 {
-            boxes.remove(address);
-        }
-        None
-    }
-
-    #[cfg(test)]
-    pub(super) fn is_empty(&self) -> bool {
-        self.boxes.lock().is_empty()
+    fn partition_count(&self) -> usize {
+        1
     }
 }
