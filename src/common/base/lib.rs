@@ -19,6 +19,7 @@ mod packed_rows;
 pub mod rate;
 pub mod re2;
 mod shared_map;
+mod sorted_shared_map;
 pub mod text;
 pub mod timers;
 pub mod units;
@@ -41,3 +42,4 @@ pub use ids::{
 pub use lock_id::LockId;
 pub use packed_rows::PackedRows;
 pub use shared_map::SharedMap;
+pub use sorted_shared_map::SortedSharedMap;

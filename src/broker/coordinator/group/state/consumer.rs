@@ -11,7 +11,7 @@
 //! All state here is derived from records, which may be applied in any order. A partition belongs
 //! to the member whose record claimed it last.
 
-use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use super::classic::most_frequent;
@@ -27,6 +27,7 @@ use crate::group::records::{
     GroupRecord, Nullable, OwnedTopicPartitions, share_records, streams_records,
 };
 use crate::group::requests::Client;
+use barnabas_base::SortedSharedMap;
 use barnabas_base::TopicId;
 
 /// The member epoch of a static member that left temporarily (`LEAVE_GROUP_STATIC_MEMBER_EPOCH`,
@@ -262,7 +263,8 @@ pub(crate) struct Resolution {
 }
 
 /// A group with the consumer protocol. The private fields are indexes, which the replay of records
-/// keeps in step with `members` and `regexes`.
+/// keeps in step with `members` and `regexes`. Each change begins with a clone of the group (see
+/// `Draft`), so the maps that grow with its members share their entries.
 #[derive(Clone, Debug)]
 pub(crate) struct ConsumerGroup {
     pub(crate) id: Arc<str>,
@@ -273,16 +275,16 @@ pub(crate) struct ConsumerGroup {
     pub(crate) target_epoch: i32,
     /// The time of the target assignment in milliseconds since 1970, or [`NEVER_ASSIGNED`].
     pub(crate) assigned_at_ms: i64,
-    pub(crate) members: BTreeMap<Arc<str>, Arc<Member>>,
+    pub(crate) members: SortedSharedMap<Arc<str>, Arc<Member>>,
     /// The target assignment of each member, by member id.
-    pub(crate) targets: BTreeMap<Arc<str>, Arc<Assignment>>,
+    pub(crate) targets: SortedSharedMap<Arc<str>, Arc<Assignment>>,
     pub(crate) regexes: BTreeMap<Arc<str>, ResolvedRegex>,
     /// Whether the log has a partition metadata record, which Kafka 4.1 no longer writes.
     pub(crate) has_partition_metadata: bool,
     /// The member id of each static member by instance id.
-    instances: HashMap<Arc<str>, Arc<str>>,
+    instances: SortedSharedMap<Arc<str>, Arc<str>>,
     /// The id of the member that owns each partition or has not revoked it yet.
-    owners: HashMap<TopicId, BTreeMap<i32, Arc<str>>>,
+    owners: SortedSharedMap<(TopicId, i32), Arc<str>>,
     /// The number of subscriptions of each topic, by name and by resolved regular expressions.
     subscribers: BTreeMap<Arc<str>, usize>,
     /// The number of members that are subscribed to each regular expression.
@@ -298,12 +300,12 @@ impl ConsumerGroup {
             metadata_hash: 0,
             target_epoch: 0,
             assigned_at_ms: NEVER_ASSIGNED,
-            members: BTreeMap::new(),
-            targets: BTreeMap::new(),
+            members: SortedSharedMap::default(),
+            targets: SortedSharedMap::default(),
             regexes: BTreeMap::new(),
             has_partition_metadata: false,
-            instances: HashMap::new(),
-            owners: HashMap::new(),
+            instances: SortedSharedMap::default(),
+            owners: SortedSharedMap::default(),
             subscribers: BTreeMap::new(),
             regex_subscribers: BTreeMap::new(),
             classic_members: 0,
@@ -334,7 +336,7 @@ impl ConsumerGroup {
 
     /// The member that owns a partition or has not revoked it yet.
     pub(crate) fn owner(&self, topic: TopicId, partition: i32) -> Option<&Arc<str>> {
-        self.owners.get(&topic)?.get(&partition)
+        self.owners.get(&(topic, partition))
     }
 
     pub(crate) fn is_subscribed_to(&self, topic: &str) -> bool {
@@ -462,14 +464,7 @@ impl ConsumerGroup {
 impl ConsumerGroup {
     /// Describes the durable state and everything derived from it, for comparison in tests.
     pub(crate) fn describe_durable_state(&self) -> String {
-        let sorted = Self {
-            instances: HashMap::new(),
-            owners: HashMap::new(),
-            ..self.clone()
-        };
-        let owners: BTreeMap<_, _> = self.owners.iter().collect();
-        let instances: BTreeMap<_, _> = self.instances.iter().collect();
-        format!("{sorted:?} {owners:?} {instances:?}")
+        format!("{self:?}")
     }
 }
 
@@ -567,8 +562,9 @@ impl ConsumerGroup {
         }
         self.classic_members += usize::from(member.is_classic());
         for (topic, partitions) in member.assigned.iter().chain(&member.pending_revocation) {
-            let owners = self.owners.entry(*topic).or_default();
-            owners.extend(partitions.iter().map(|p| (*p, member.id.clone())));
+            for partition in partitions {
+                self.owners.insert((*topic, *partition), member.id.clone());
+            }
         }
     }
 
@@ -586,18 +582,12 @@ impl ConsumerGroup {
         }
         self.classic_members -= usize::from(member.is_classic());
         for (topic, partitions) in member.assigned.iter().chain(&member.pending_revocation) {
-            let Some(owners) = self.owners.get_mut(topic) else {
-                continue;
-            };
             for partition in partitions {
                 // The partition belongs to the member that has claimed it last. That can be another
                 // one, if compaction has removed the record in which this member gave it up.
-                if owners.get(partition) == Some(&member.id) {
-                    owners.remove(partition);
+                if self.owner(*topic, *partition) == Some(&member.id) {
+                    self.owners.remove(&(*topic, *partition));
                 }
-            }
-            if owners.is_empty() {
-                self.owners.remove(topic);
             }
         }
     }

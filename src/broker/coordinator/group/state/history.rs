@@ -171,7 +171,7 @@ fn awaited_members(group: &Group) -> Vec<(&Arc<str>, &Client)> {
             }
         }
         Group::Consumer(group) => {
-            for (id, member) in &group.members {
+            for (id, member) in group.members.iter() {
                 awaited.extend((member.epoch < group.target_epoch).then_some((id, &member.client)));
             }
         }
