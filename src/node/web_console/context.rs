@@ -17,7 +17,7 @@ use crate::failure::Failure;
 use crate::registry::{Process, RegistrySearch};
 use crate::samples::{Samples, TimedSample};
 use barnabas_admin::sampling::sample::{BrokerState, Sample};
-use barnabas_admin::sampling::sampler::GroupScope;
+use barnabas_admin::sampling::sampler::Scope;
 use barnabas_admin::topics::Topic;
 use barnabas_admin::{Admin, Attempts};
 use barnabas_api_common::context::NodeServices;
@@ -87,12 +87,20 @@ impl Context {
     }
 
     /// A sample that is less than a second old, with the offsets of the groups in `scope`.
-    pub(crate) async fn sample(&self, scope: GroupScope) -> Result<Arc<TimedSample>, Failure> {
+    pub(crate) async fn sample(
+        &self,
+        scope: impl Into<Scope>,
+    ) -> Result<Arc<TimedSample>, Failure> {
         let Shared {
             samples, brokers, ..
         } = &*self.shared;
         samples
-            .recent(brokers, &self.caller, self.sees(Resource::Cluster), scope)
+            .recent(
+                brokers,
+                &self.caller,
+                self.sees(Resource::Cluster),
+                scope.into(),
+            )
             .await
     }
 

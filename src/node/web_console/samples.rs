@@ -11,7 +11,7 @@ use parking_lot::Mutex;
 use crate::brokers::{Brokers, Role};
 use crate::failure::Failure;
 use barnabas_admin::sampling::sample::Sample;
-use barnabas_admin::sampling::sampler::{GroupScope, Omissions, Sampler};
+use barnabas_admin::sampling::sampler::{GroupScope, Omissions, Sampler, Scope};
 use barnabas_os::clock;
 use barnabas_security::session::Caller;
 
@@ -31,15 +31,17 @@ pub(crate) struct TimedSample {
     /// The milliseconds since 1970, for the rates on the page.
     pub(crate) time: i64,
     ended: Instant,
-    scope: GroupScope,
+    scope: Scope,
 }
 
 impl TimedSample {
-    /// Whether this sample is fresh and has all groups of `scope`.
-    fn serves(&self, scope: &GroupScope) -> bool {
-        let has_all = self.scope == GroupScope::All && self.sample.omitted_groups == 0;
-        clock::now() - self.ended <= AGE_MAX
-            && (has_all || [&self.scope, &GroupScope::None].contains(&scope))
+    /// Whether this sample is fresh and has all of `scope`.
+    fn serves(&self, scope: &Scope) -> bool {
+        let Scope { topics, groups } = &self.scope;
+        let has_topics = topics.is_none() || *topics == scope.topics;
+        let has_all_groups = *groups == GroupScope::All && self.sample.omitted_groups == 0;
+        let has_groups = has_all_groups || [groups, &GroupScope::None].contains(&&scope.groups);
+        clock::now() - self.ended <= AGE_MAX && has_topics && has_groups
     }
 }
 
@@ -75,7 +77,7 @@ impl Samples {
         brokers: &Arc<Brokers>,
         caller: &Caller,
         sees_cluster: bool,
-        scope: GroupScope,
+        scope: Scope,
     ) -> Result<Arc<TimedSample>, Failure> {
         let state = self.state_of(brokers, caller, sees_cluster)?;
         let mut state = state.lock().await;

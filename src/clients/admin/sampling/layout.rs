@@ -52,8 +52,9 @@ impl LayoutReader {
     pub(super) async fn read(
         &mut self,
         client: &mut Client,
+        topics: Option<&[&str]>,
     ) -> Result<(Sample, BTreeMap<i32, Address>), ClientError> {
-        let metadata = client.metadata(None).await?;
+        let metadata = client.metadata(topics).await?;
         let mut sample = Sample::default();
         for topic in metadata.topics {
             let name = topic.name;

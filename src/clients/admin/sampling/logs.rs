@@ -19,6 +19,8 @@ pub(super) struct LogsQuery {
     partitions: Vec<Partition>,
     /// Whether the user is known to lack the permission for sizes.
     pub(super) omits_sizes: bool,
+    /// The partitions whose sizes are read, whichever broker leads them; `None` for all.
+    pub(super) sized: Option<Vec<Partition>>,
 }
 
 /// The responses of one broker.
@@ -45,6 +47,14 @@ impl LogsQuery {
     }
 }
 
+pub(super) fn partitions_of(sample: &Sample) -> Vec<Partition> {
+    let mut all = Vec::new();
+    for (name, topic) in &sample.topics {
+        all.extend(topic.partitions.keys().map(|index| (name.clone(), *index)));
+    }
+    all
+}
+
 impl Query for LogsQuery {
     type Answer = Logs;
 
@@ -56,7 +66,11 @@ impl Query for LogsQuery {
         let dirs = if self.omits_sizes {
             Err(ErrorCode::ClusterAuthorizationFailed.into())
         } else {
-            separate(client.describe_log_dirs(Target::Any, None).await)?
+            separate(
+                client
+                    .describe_log_dirs(Target::Any, self.sized.as_deref())
+                    .await,
+            )?
         };
         // The start offsets are read last, so that they show each deletion that has reduced the
         // sizes.

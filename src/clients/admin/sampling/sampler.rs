@@ -13,7 +13,7 @@ use super::gaps::Subject;
 use super::groups::{Groups, GroupsQuery};
 use super::layout::{LayoutReader, ReassignmentsQuery, add_reassignments, undescribed};
 use super::link::{Address, Client, Connector, Link};
-use super::logs::{Logs, LogsQuery};
+use super::logs::{self, Logs, LogsQuery};
 use super::sample::{BrokerState, Sample};
 use crate::configs::ResourceType;
 use barnabas_base::text::printable;
@@ -43,6 +43,23 @@ impl GroupScope {
             Self::None => false,
             Self::One(id) => id == group,
             Self::All => true,
+        }
+    }
+}
+
+/// The part of a cluster that a sample describes.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Scope {
+    /// `None` for all topics.
+    pub topics: Option<Vec<String>>,
+    pub groups: GroupScope,
+}
+
+impl From<GroupScope> for Scope {
+    fn from(groups: GroupScope) -> Self {
+        Self {
+            topics: None,
+            groups,
         }
     }
 }
@@ -93,30 +110,30 @@ impl Sampler {
 
     /// Takes a sample. Fails, with a printable reason, only if no broker describes the cluster.
     pub async fn sample(&mut self) -> Result<Sample, String> {
-        self.sample_of(&GroupScope::All, usize::MAX).await
+        self.sample_of(&GroupScope::All.into(), usize::MAX).await
     }
 
-    /// Like `sample`, but reads only the offsets of the groups in `scope`, and keeps about
+    /// Like `sample`, but reads only the topics and the groups' offsets in `scope`, and keeps about
     /// `groups_max` groups, divided evenly among the brokers. Groups without members are omitted
     /// first.
-    pub async fn sample_of(
-        &mut self,
-        scope: &GroupScope,
-        groups_max: usize,
-    ) -> Result<Sample, String> {
-        let layout = Box::pin(self.read_layout()).await;
+    pub async fn sample_of(&mut self, scope: &Scope, groups_max: usize) -> Result<Sample, String> {
+        let topics = scope.topics.as_ref();
+        let topics = topics.map(|it| Vec::from_iter(it.iter().map(String::as_str)));
+        let layout = Box::pin(self.read_layout(topics.as_deref())).await;
         let (source, mut sample) = layout.map_err(|error| printable(&error.with_advice()))?;
         self.forwarding.take_if(|link| *link.address() != source);
         let forwarding = self.forwarding.get_or_insert_with(|| Link::new(source));
         let connector = &self.connector;
         let omits_cluster = self.omissions.cluster;
         let mut queries = LogsQuery::by_leader(&sample);
+        let sized = topics.map(|_| logs::partitions_of(&sample));
         let groups_max = groups_max.div_ceil(self.brokers.len().max(1));
         let answers = self.brokers.iter_mut().map(|(id, links)| {
             let mut query = queries.remove(id).unwrap_or_default();
             query.omits_sizes = omits_cluster;
+            query.sized.clone_from(&sized);
             let logs = links.logs.ask(connector, query);
-            let scope = scope.clone();
+            let scope = scope.groups.clone();
             let groups = links
                 .groups
                 .ask(connector, GroupsQuery { scope, groups_max });
@@ -213,7 +230,10 @@ impl Sampler {
 
     /// Reads the layout from the same broker as before, or else from the first that responds.
     /// Returns the address of this broker too.
-    async fn read_layout(&mut self) -> Result<(Address, Sample), ClientError> {
+    async fn read_layout(
+        &mut self,
+        topics: Option<&[&str]>,
+    ) -> Result<(Address, Sample), ClientError> {
         let known = self
             .brokers
             .values()
@@ -227,7 +247,7 @@ impl Sampler {
                 None => first_to_respond(&self.connector, &untried).await?,
             };
             untried.remove(&address);
-            match self.layout.read(&mut connection).await {
+            match self.layout.read(&mut connection, topics).await {
                 Ok((sample, live)) => {
                     self.brokers
                         .retain(|id, links| live.get(id) == Some(links.logs.address()));

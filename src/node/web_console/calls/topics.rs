@@ -12,9 +12,10 @@ use crate::failure::{Answer, Failure};
 use crate::values::{Exact, Nothing, with_list};
 use barnabas_admin::configs::{self, Entry, Keys, own_source};
 use barnabas_admin::sampling::sample::{Offsets, Topic};
-use barnabas_admin::sampling::sampler::GroupScope;
+use barnabas_admin::sampling::sampler::{GroupScope, Scope};
 use barnabas_api_dispatch::console::Task;
 use barnabas_base::Uuid;
+use barnabas_metadata::names::GROUP_METADATA_TOPIC;
 use barnabas_protocol::error::ErrorCode;
 use barnabas_security::acl::{Operation, Resource};
 
@@ -80,12 +81,13 @@ pub(super) async fn describe(ctx: &Context, Named { name }: Named) -> Result<Str
     if !ctx.sees(Resource::Topic(&name)) {
         return Err(ErrorCode::TopicAuthorizationFailed.into());
     }
-    let mut timed = ctx.sample(GroupScope::All).await?;
+    let scope = scope_of(ctx, &name);
+    let mut timed = ctx.sample(scope.clone()).await?;
     if !timed.sample.topics.contains_key(&name) {
         // The topic may be newer than the sample.
         describe_topic(&mut ctx.reader().await?, &name).await?;
         ctx.shared.samples.forget(&ctx.caller);
-        timed = ctx.sample(GroupScope::All).await?;
+        timed = ctx.sample(scope).await?;
     }
     let sample = &timed.sample;
     let mut warnings = ctx.warnings(&timed.sample);
@@ -131,6 +133,19 @@ pub(super) async fn describe(ctx: &Context, Named { name }: Named) -> Result<Str
         "groups",
         groups::of_topic(ctx, sample, &name),
     ))
+}
+
+/// What the page of a topic needs. No request lists the groups that read a topic, so it needs all.
+fn scope_of(ctx: &Context, topic: &str) -> Scope {
+    let mut topics = vec![topic.to_owned()];
+    // Its partitions without a leader show that groups are missing.
+    if topic != GROUP_METADATA_TOPIC && ctx.sees(Resource::Topic(GROUP_METADATA_TOPIC)) {
+        topics.push(GROUP_METADATA_TOPIC.to_owned());
+    }
+    Scope {
+        topics: Some(topics),
+        groups: GroupScope::All,
+    }
 }
 
 /// The values of `cleanup.policy` and `remote.storage.enable`, which are empty if they are unknown.

@@ -7,6 +7,9 @@ import { useEffect, useMemo, useRef, useState } from "./libraries.js";
 /** @template T @typedef {{data: T | null, failure: Failure | null, reload: () => void}} Polled */
 
 const INTERVAL_MS = 2000;
+// In a large cluster a call is costly for the brokers, so the pause is at least this many times as long.
+const PAUSE_FACTOR = 10;
+const PAUSE_MAX_MS = 30_000;
 
 /**
  * Repeats a call while the view exists and the tab is visible.
@@ -31,13 +34,19 @@ export function usePoll(load, key, intervalMs = INTERVAL_MS) {
   const wake = useRef(() => {});
   useEffect(() => {
     let hasEnded = false;
+    let previousMs = 0;
     (async () => {
       for (await untilVisible(); !hasEnded; await untilVisible()) {
         // A reload during the call asks for a further call, because this one may miss a change.
         const woken = new Promise((resolve) => (wake.current = () => resolve(null)));
         let pauseMs = intervalMs;
         try {
+          const began = performance.now();
           const data = await load();
+          const tookMs = performance.now() - began;
+          // A single slow call, as when a broker has just failed, does not slow the view down.
+          pauseMs = Math.max(pauseMs, Math.min(PAUSE_FACTOR * Math.min(tookMs, previousMs), PAUSE_MAX_MS));
+          previousMs = tookMs;
           if (!hasEnded) setState({ key, data, failure: null });
         } catch (thrown) {
           const failure = Failure.from(thrown);
