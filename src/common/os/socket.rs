@@ -1,8 +1,10 @@
 //! Non-blocking I/O on TCP sockets; on Linux, files are sent without a copy (sendfile(2)).
 
 use std::io::{self, IoSlice};
+use std::os::fd::AsRawFd;
 
 use bytes::BufMut;
+use nix::libc;
 
 use super::disk::File;
 use super::net::TcpStream;
@@ -74,6 +76,15 @@ pub fn try_send_file(
     real_socket!(stream, try_send_file(file, position, len));
     let offset = i64::try_from(position).map_err(|_| io::ErrorKind::InvalidInput)?;
     system::send_file(&stream.socket, file, offset, len)
+}
+
+/// The number of bytes that wait in a socket, or 0 if the system does not report it.
+#[expect(unsafe_code, reason = "ioctl(2) has no safe wrapper")]
+pub(super) fn unread_bytes(socket: &impl AsRawFd) -> usize {
+    let mut bytes: libc::c_int = 0;
+    // SAFETY: FIONREAD writes one `int` through the pointer, and nothing if it fails.
+    unsafe { libc::ioctl(socket.as_raw_fd(), libc::FIONREAD, &raw mut bytes) };
+    bytes.try_into().unwrap_or(0)
 }
 
 /// Reads the bytes that have arrived on a socket; fails with `WouldBlock` if there are none.

@@ -120,6 +120,15 @@ impl TcpStream {
         }
     }
 
+    /// The number of bytes that have arrived and were not read yet.
+    pub fn unread_bytes(&self) -> usize {
+        match self {
+            Self::Real(stream) => super::socket::unread_bytes(&stream.socket),
+            #[cfg(any(test, feature = "sim"))]
+            Self::Simulated(_) => 0,
+        }
+    }
+
     /// Closes one or both halves of the connection, as shutdown(2) does.
     pub fn shut_down(&self, half: Shutdown) -> io::Result<()> {
         match self {

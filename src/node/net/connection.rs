@@ -818,7 +818,11 @@ impl Connection {
         let available = async {
             match frame_memory(&mut self.reserved_bytes) {
                 // A connection that waits for the node is not idle.
-                Some(memory) => memory.wait(frame, || self.guard.record_activity()).await,
+                Some(memory) => {
+                    memory
+                        .wait(frame, self.guard.stream(), || self.guard.record_activity())
+                        .await
+                }
                 None => budget.wait_for_free_bytes().await,
             }
         };

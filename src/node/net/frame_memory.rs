@@ -5,6 +5,7 @@
 
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
+use std::time::Duration;
 
 use bytes::Bytes;
 
@@ -12,6 +13,8 @@ use super::buffers::BUFFER_BYTES;
 use super::memory_account::{Holder, KeptMemory, MemoryAccount, Purpose, Reservation};
 use super::stall::StallWatch;
 use super::{Route, Service};
+use barnabas_os::clock;
+use barnabas_os::net::TcpStream;
 use barnabas_protocol::frame::{FrameBuffer, SIZE_LEN};
 use barnabas_security::session::Session;
 
@@ -27,12 +30,24 @@ const FIRST_STEP_BYTES: usize = (1 << 20) + (128 << 10);
 /// client cannot reserve much more than it sends.
 const STEP_FACTOR: usize = 4;
 
+/// A waiting frame counts as quick if this much of it reaches the socket in a tenth of a second.
+/// A new socket takes little more before it is read.
+const QUICK_BYTES: usize = 48 << 10;
+/// The pause after each look at the socket of a waiting frame.
+const SPEED_CHECKS: [Duration; 3] = [
+    Duration::from_millis(5),
+    Duration::from_millis(95),
+    Duration::ZERO,
+];
+
 /// The memory of one frame, from its first bytes to the end of its handler.
 #[derive(Debug)]
 pub(super) struct FrameMemory {
     pub(super) reservation: Reservation,
     /// What the reservation has to grow to before the connection goes on.
     wanted: usize,
+    /// How many of `SPEED_CHECKS` were made.
+    speed_checks: usize,
     pub(super) watch: StallWatch,
     /// Set after each read from the client, and cleared by `watch`.
     pub(super) has_progressed: AtomicBool,
@@ -41,11 +56,28 @@ pub(super) struct FrameMemory {
 impl FrameMemory {
     /// Waits for the memory that `ArrivingFrame::try_reserve` could not get. `on_check` runs each
     /// second.
-    pub(super) async fn wait(&mut self, frame: ArrivingFrame<'_>, on_check: impl Fn()) {
+    pub(super) async fn wait(
+        &mut self,
+        frame: ArrivingFrame<'_>,
+        stream: &TcpStream,
+        on_check: impl Fn(),
+    ) {
         let purpose = || {
             on_check();
             frame.purpose_on(frame.route())
         };
+        while let Some(pause) = SPEED_CHECKS.get(self.speed_checks) {
+            self.speed_checks += 1;
+            let arrived = frame.received.len() + stream.unread_bytes();
+            if arrived >= frame.size.min(QUICK_BYTES) {
+                self.reservation.allow_overtaking();
+                break;
+            }
+            let grown = self.reservation.grow(self.wanted, frame.session, &purpose);
+            if clock::timeout(*pause, grown).await.is_ok() {
+                return;
+            }
+        }
         self.reservation
             .grow(self.wanted, frame.session, purpose)
             .await;
@@ -102,6 +134,7 @@ impl ArrivingFrame<'_> {
             Box::new(FrameMemory {
                 reservation: account.reservation(holder),
                 wanted: 0,
+                speed_checks: 0,
                 watch: StallWatch::default(),
                 has_progressed: false.into(),
             })

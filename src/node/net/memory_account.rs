@@ -14,6 +14,10 @@
 //! the cluster count as one user, who skips them while it holds at most a quarter of the node's
 //! memory.
 //!
+//! A frame holds its memory until it has arrived, so senders on slow links can fill the level for a
+//! long time. Frames that arrive quickly may therefore *overtake* the queue. Together they get at
+//! most a sixteenth of the capacity, so they cannot starve the others.
+//!
 //! The account is *tight* while it uses more than an eighth of the node's memory, and *short* while
 //! any reservation is waiting.
 
@@ -95,6 +99,8 @@ pub struct MemoryAccount {
     /// The part of `used` for unsent and pending responses. Responses are not reserved in advance,
     /// so the only way to bound them is to stop reading requests.
     in_responses: AtomicUsize,
+    /// The part of `used` for frames that have overtaken their queue.
+    in_overtakers: AtomicUsize,
     /// The part of `used` that each `Holder` has.
     of_holders: [AtomicUsize; USERS],
     hasher: RandomState,
@@ -141,6 +147,7 @@ impl MemoryAccount {
             capacity: capacity_beside(0, node_bytes).into(),
             used: 0.into(),
             in_responses: 0.into(),
+            in_overtakers: 0.into(),
             of_holders: std::array::from_fn(|_| 0.into()),
             hasher: RandomState::new(),
             waiters: Default::default(),
@@ -191,6 +198,8 @@ impl MemoryAccount {
             holder,
             bytes: 0,
             exceeds: None,
+            may_overtake: false,
+            overtaken_bytes: 0,
             number: None,
             waits_since: None,
         }))
@@ -301,6 +310,9 @@ struct Reserved {
     bytes: usize,
     /// The purpose whose level this reservation alone may exceed.
     exceeds: Option<Purpose>,
+    may_overtake: bool,
+    /// The part of `bytes` that counts in `in_overtakers`.
+    overtaken_bytes: usize,
     /// The number that orders this reservation in every queue. It is assigned at the first wait.
     number: Option<u64>,
     /// When the current wait began; `None` once the bytes are granted.
@@ -310,6 +322,11 @@ struct Reserved {
 impl Reservation {
     pub fn bytes(&self) -> usize {
         self.0.bytes
+    }
+
+    /// Marks this as the reservation of a frame that arrives quickly.
+    pub(super) fn allow_overtaking(&mut self) {
+        self.0.may_overtake = true;
     }
 
     /// Grows to `total` bytes if that needs no waiting.
@@ -407,9 +424,29 @@ impl Reserved {
         {
             return true;
         }
+        if self.may_overtake && purpose == Purpose::Frame && self.try_overtake(bytes) {
+            return true;
+        }
         let may_exceed =
             self.exceeds.is_some() || (is_first && self.try_claim_excess(bytes, purpose));
         may_exceed && self.account.take_within(bytes, usize::MAX)
+    }
+
+    /// Adds `bytes` to `used` if they fit into the share of overtaking frames, which lies between
+    /// the levels of frames and of their execution.
+    fn try_overtake(&mut self, bytes: usize) -> bool {
+        let account = &*self.account;
+        let share = account.capacity.load(Relaxed) / 16;
+        let is_in_share = account.in_overtakers.fetch_add(bytes, SeqCst) + bytes <= share;
+        let is_granted = is_in_share
+            && account.has_room_for_responses()
+            && account.take_within(bytes, share * (Purpose::Frame.level() + 1));
+        if is_granted {
+            self.overtaken_bytes += bytes;
+        } else {
+            account.in_overtakers.fetch_sub(bytes, SeqCst);
+        }
+        is_granted
     }
 
     /// Tries to claim the right to exceed the level of `purpose`, for the first reservation of a
@@ -454,6 +491,11 @@ impl Drop for Reserved {
     fn drop(&mut self) {
         if let Some(purpose) = self.exceeds {
             self.account.is_exceeded[purpose as usize].store(false, SeqCst);
+        }
+        if self.overtaken_bytes > 0 {
+            self.account
+                .in_overtakers
+                .fetch_sub(self.overtaken_bytes, SeqCst);
         }
         self.account.release(self.holder, self.bytes);
     }

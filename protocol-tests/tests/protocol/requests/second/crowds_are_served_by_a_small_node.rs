@@ -170,6 +170,30 @@ fn producers_on_slow_links_are_served_and_delay_no_fast_one() {
 }
 
 #[test]
+fn a_fast_producer_overtakes_slow_ones_that_wait_for_memory() {
+    skip_unless_barnabas!();
+    let (node, metrics) = MetricsEndpoint::start(&SMALL_NODE);
+    Connection::open(&node).create_topic("t", 1);
+    let mut slow = connect(&node, 130);
+    let request = frame(9, 1, &produce("t", 1, &[&vec![0; LARGE]]));
+    let (beginning, rest) = request.split_at(8 << 10);
+    slow.iter_mut().for_each(|it| it.send(beginning).unwrap());
+    node.wait_until("producers wait", || metrics.scrape().value(WAITERS) > 0.0);
+    for _ in 0..10 {
+        Connection::open(&node).produce("t", 1, &[&vec![0; LARGE]]);
+    }
+    thread::scope(|scope| {
+        for client in &mut slow {
+            scope.spawn(|| {
+                client.send(rest).unwrap();
+                expect_stored(client);
+            });
+        }
+    });
+    assert_unharmed(&node);
+}
+
+#[test]
 fn all_members_of_a_group_with_long_subscriptions_join_at_once() {
     skip_unless_barnabas!();
     let delay = [("group.initial.rebalance.delay.ms", "2000")];
