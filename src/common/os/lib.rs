@@ -11,6 +11,7 @@ pub mod container;
 pub mod disk;
 pub mod disk_watch;
 pub mod file_system;
+pub mod helper_threads;
 pub mod job_thread;
 pub mod limits;
 pub mod log_levels;

@@ -294,7 +294,7 @@ pub fn spawn_node_thread(
 }
 
 /// Returns the runtime of a new thread, which ends with `main`.
-fn spawn_runtime(
+pub(super) fn spawn_runtime(
     spawn: impl FnOnce(Box<dyn FnOnce() + Send>) -> io::Result<thread::JoinHandle<()>>,
     main: impl Future<Output = ()> + Send + 'static,
 ) -> io::Result<Handle> {

@@ -2,6 +2,7 @@
 
 use std::ops::Range;
 use std::path::PathBuf;
+use std::sync::Arc;
 
 use bytes::Bytes;
 use futures_util::{FutureExt, StreamExt, TryFutureExt, TryStreamExt, stream};
@@ -13,10 +14,12 @@ use object_store::{
 use super::errors::{may_be_unsupported, may_refuse_condition, reduce};
 use super::interface::{Pace, PartialObject, Store, StoreError, StoreResult, Tag};
 use super::staging;
+use super::transfers::Transfers;
 use barnabas_os::tasks;
 
 pub(super) struct Adapter {
-    pub(super) inner: Box<dyn ObjectStore>,
+    pub(super) inner: Arc<dyn ObjectStore>,
+    pub(super) transfers: Transfers,
     /// The same bucket, for a server without bulk deletion.
     pub(super) single_deletes: Option<Box<dyn ObjectStore>>,
     /// Set for a store in a directory.
@@ -41,8 +44,10 @@ impl Adapter {
     ) -> StoreResult<'a, Tag> {
         Box::pin(async move {
             let path = path(key)?;
-            let written = self.inner.put_opts(&path, content.into(), options);
-            Ok(self.tag(written.await.map_err(reduce)?.e_tag))
+            let store = self.inner.clone();
+            let bytes = content.len() as u64;
+            let put = async move { store.put_opts(&path, content.into(), options).await };
+            Ok(self.tag(self.transfers.run(bytes, put.boxed()).await?.e_tag))
         })
     }
 
@@ -147,16 +152,20 @@ impl Store for Adapter {
     fn begin<'a>(&'a self, key: &'a str) -> StoreResult<'a, Box<dyn PartialObject>> {
         Box::pin(async move {
             let upload = self.inner.put_multipart(&path(key)?).await;
-            Ok(Box::new(Parts(upload.map_err(reduce)?)) as _)
+            Ok(Box::new(Parts {
+                upload: upload.map_err(reduce)?,
+                transfers: self.transfers.clone(),
+            }) as _)
         })
     }
 
     fn get<'a>(&'a self, key: &'a str, range: Range<u64>) -> StoreResult<'a, Bytes> {
         Box::pin(async move {
-            self.inner
-                .get_range(&path(key)?, range)
-                .await
-                .map_err(reduce)
+            let path = path(key)?;
+            let store = self.inner.clone();
+            let bytes = range.end.saturating_sub(range.start);
+            let get = async move { store.get_range(&path, range).await };
+            self.transfers.run(bytes, get.boxed()).await
         })
     }
 
@@ -203,15 +212,19 @@ impl Store for Adapter {
     }
 }
 
-struct Parts(Box<dyn MultipartUpload>);
+struct Parts {
+    upload: Box<dyn MultipartUpload>,
+    transfers: Transfers,
+}
 
 impl PartialObject for Parts {
     fn add(&mut self, part: Bytes) -> StoreResult<'static, ()> {
-        self.0.put_part(part.into()).map_err(reduce).boxed()
+        let bytes = part.len() as u64;
+        self.transfers.run(bytes, self.upload.put_part(part.into()))
     }
 
     fn complete(&mut self) -> StoreResult<'_, Tag> {
-        self.0
+        self.upload
             .complete()
             .map_ok(|it| it.e_tag)
             .map_err(reduce)
@@ -219,6 +232,6 @@ impl PartialObject for Parts {
     }
 
     fn abort(&mut self) -> StoreResult<'_, ()> {
-        self.0.abort().map_err(reduce).boxed()
+        self.upload.abort().map_err(reduce).boxed()
     }
 }

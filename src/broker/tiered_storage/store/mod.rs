@@ -18,6 +18,7 @@ mod s3;
 mod staging;
 #[cfg(any(test, feature = "sim"))]
 pub mod stand_in;
+mod transfers;
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -29,6 +30,7 @@ use self::adapter::Adapter;
 pub(crate) use self::interface::COMPLETION_TIMEOUT;
 pub use self::interface::{Pace, PartialObject, Store, StoreError, StoreResult, Tag};
 pub use self::s3::reset_unusable_options;
+use self::transfers::Transfers;
 use barnabas_config::BrokerConfig;
 use barnabas_config::remote_store::{StoreLocation, URL_OPTION};
 use barnabas_os::disk::Disk;
@@ -43,10 +45,11 @@ pub fn open(location: &StoreLocation, config: &BrokerConfig) -> Result<Arc<dyn S
         StoreLocation::Directory(path) => open_directory(path.as_ref(), config),
         StoreLocation::Bucket { name, prefix } => {
             let variable = |name: &str| std::env::var(name).ok().filter(|it| !it.is_empty());
-            let in_prefix = |bucket| Box::new(PrefixStore::new(bucket, prefix.as_str()));
+            let in_prefix = |bucket| PrefixStore::new(bucket, prefix.as_str());
             s3::open(name, config, &variable).map(|[bucket, single_deletes]| Adapter {
-                inner: in_prefix(bucket),
-                single_deletes: Some(in_prefix(single_deletes)),
+                inner: Arc::new(in_prefix(bucket)),
+                transfers: Transfers::on_several_cores(),
+                single_deletes: Some(Box::new(in_prefix(single_deletes))),
                 directory: None,
             })
         }
@@ -129,7 +132,9 @@ fn open_directory(path: &Path, config: &BrokerConfig) -> Result<Adapter, String>
     let files = LocalFileSystem::new_with_prefix(&path).map_err(|why| why.to_string())?;
     Ok(Adapter {
         // Without a sync, a power loss would cost the records that have left the log directories.
-        inner: Box::new(files.with_fsync(true).with_automatic_cleanup(true)),
+        inner: Arc::new(files.with_fsync(true).with_automatic_cleanup(true)),
+        // The blocking pool reads and writes the files.
+        transfers: Transfers::default(),
         single_deletes: None,
         directory: Some(path),
     })
