@@ -8,7 +8,6 @@
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::thread;
 
 use super::manager::{ReplicaManager, is_created_lazily};
 use super::partition::config::{ConfigOf, PartitionConfig};
@@ -26,6 +25,7 @@ use barnabas_metadata::image::MetadataImage;
 use barnabas_metadata::image::brokers::{EMPTY, LOST};
 use barnabas_metadata::image::topics::{self, Topic};
 use barnabas_metadata::view::AssignedPartition;
+use barnabas_os::per_worker;
 use barnabas_os::{clock, tasks};
 
 const LOGGER: &str = "barnabas::replica::metadata_updates";
@@ -128,7 +128,7 @@ impl ReplicaManager {
         }
         let has_new_logs = AtomicBool::new(false);
         // A new log needs no sync, and more threads would only compete for the log directory.
-        let threads = || thread::available_parallelism().map_or(1, |it| THREADS_MAX.min(it.get()));
+        let threads = || THREADS_MAX.min(per_worker::worker_count());
         tasks::for_each_on_threads(&partitions, threads, |it| {
             let AssignedPartition {
                 topic,

@@ -1,15 +1,19 @@
 //! `barnabas start`: runs a node until a signal stops it, or it fails.
 
+use std::num::NonZeroUsize;
 use std::process::ExitCode;
 
 use clap::Args;
 
 use barnabas_config::BrokerConfig;
 use barnabas_logging::{Stream, fail};
-use barnabas_os::limits;
+use barnabas_os::{limits, per_worker};
 use barnabas_server::StopSignals;
 use barnabas_server::node::Node;
 use barnabas_settings::{Shortcuts, StartArgs};
+
+/// The main runtime has only the tasks that no client's connection runs, such as the quorum.
+const MAIN_THREADS_MAX: usize = 4;
 
 #[derive(Debug, Default, Args)]
 pub struct NodeArgs {
@@ -26,11 +30,15 @@ pub fn run(start: &NodeArgs) -> ExitCode {
         Ok(config) => config,
         Err(why) => return fail(&why),
     };
+    if let Ok(Some(count)) = config.node_worker_threads.try_into().map(NonZeroUsize::new) {
+        per_worker::set_worker_count(count);
+    }
     start
         .shortcuts
         .warn_of_kafka_defaults(&start.options, &config);
     limits::raise_open_file_limit();
     let runtime = tokio::runtime::Builder::new_multi_thread()
+        .worker_threads(per_worker::worker_count().min(MAIN_THREADS_MAX))
         .enable_all()
         .build();
     match runtime {

@@ -21,6 +21,7 @@ pub mod re2;
 mod shared_map;
 mod sorted_shared_map;
 pub mod text;
+pub mod thread_buffers;
 pub mod timers;
 pub mod units;
 pub mod varint;

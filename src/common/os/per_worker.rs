@@ -5,8 +5,9 @@
 #![expect(unsafe_code, reason = "implementing a raw lock is unsafe")]
 
 use std::cell::Cell;
+use std::num::NonZeroUsize;
 use std::ops::Deref;
-use std::sync::{Arc, LazyLock};
+use std::sync::{Arc, OnceLock};
 use std::thread;
 
 use parking_lot::lock_api::{self, GuardNoSend};
@@ -19,11 +20,18 @@ thread_local! {
     static OWN_INDEX: Cell<usize> = const { Cell::new(0) };
 }
 
-/// The number of worker threads: one for each processor at the start.
+static WORKER_COUNT: OnceLock<usize> = OnceLock::new();
+
+/// The number of worker threads. Unless it was set, that is one for each processor at the start.
 pub fn worker_count() -> usize {
-    static COUNT: LazyLock<usize> =
-        LazyLock::new(|| thread::available_parallelism().map_or(1, usize::from));
-    *COUNT
+    *WORKER_COUNT.get_or_init(|| thread::available_parallelism().map_or(1, usize::from))
+}
+
+/// Sets the number of workers of this process. That must precede any other use of this module,
+/// whose values are made for one number.
+pub fn set_worker_count(count: NonZeroUsize) {
+    let set = WORKER_COUNT.set(count.get());
+    set.expect("nothing has used the number of workers yet");
 }
 
 /// Gives a new thread the copies of a worker. The thread must hold no lock of this module.

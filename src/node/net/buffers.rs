@@ -2,15 +2,13 @@
 //!
 //! An idle connection therefore holds only the bytes of its incomplete frame, and no buffer.
 
-use std::cell::RefCell;
-
 use bytes::BytesMut;
 
 /// The size of a read buffer. Larger frames need a buffer of their own.
 pub(super) const BUFFER_BYTES: usize = 512 << 10;
 
-thread_local! {
-    static SPARE_BUFFER: RefCell<Option<BytesMut>> = const { RefCell::new(None) };
+barnabas_base::thread_buffers! {
+    static SPARE_BUFFER: Option<BytesMut> = None;
 }
 
 /// Returns this thread's read buffer, or a new one while that is in use.

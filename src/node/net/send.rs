@@ -1,7 +1,6 @@
 //! Sends the first chunks of a response with one system call, and waits for neither the socket nor
 //! the disk.
 
-use std::cell::RefCell;
 use std::io::{self, IoSlice};
 
 use super::copied_slices::CopiedSlices;
@@ -16,8 +15,8 @@ pub(super) const IMMEDIATE_CHUNKS_MAX: usize = 33;
 /// would need separate system calls and split the response into more packets.
 const COPIED_SLICE_MAX: usize = 32 << 10;
 
-thread_local! {
-    static COPIES: RefCell<CopiedSlices> = const { RefCell::new(CopiedSlices::new()) };
+barnabas_base::thread_buffers! {
+    static COPIES: CopiedSlices = CopiedSlices::new();
 }
 
 /// Whether [`try_send`] copies this chunk from its file.

@@ -5,7 +5,6 @@
 //! incomplete record, and for records that the socket has not accepted yet. This is the unbuffered
 //! API of rustls, since its other connections read 4 KiB at a time and keep a buffer while idle.
 
-use std::cell::RefCell;
 use std::io::{self, IoSlice};
 use std::mem;
 use std::sync::Arc;
@@ -31,13 +30,13 @@ const KEPT_BYTES_MAX: usize = 64 << 10;
 /// The size of the largest record with its header.
 const RECORD_BYTES_MAX: usize = 17 << 10;
 
-thread_local! {
+barnabas_base::thread_buffers! {
     // Encrypted input, as it comes from the socket.
-    static RECEIVED: RefCell<Vec<u8>> = const { RefCell::new(Vec::new()) };
+    static RECEIVED: Vec<u8> = Vec::new();
     // Plaintext that is about to be encrypted.
-    static DATA: RefCell<Vec<u8>> = const { RefCell::new(Vec::new()) };
+    static DATA: Vec<u8> = Vec::new();
     // Encrypted records that are about to be sent.
-    static OUTPUT: RefCell<Output> = const { RefCell::new(Output::new()) };
+    static OUTPUT: Output = Output::new();
 }
 
 /// One TLS connection, without its socket.

@@ -51,7 +51,7 @@ pub enum Fault {
         listener: String,
         source: ConfigError,
     },
-    #[error("the worker threads for connections cannot start: {0}")]
+    #[error("the worker threads (node.worker.threads) cannot start: {0}")]
     Threads(std::io::Error),
     #[error("the controller rejected this broker: {0}")]
     Refused(String),

@@ -339,6 +339,7 @@ async fn join_quorum(
         users_on_disk,
     } = checked;
     let workers = WorkerPool::start("connections").map_err(Fault::Threads)?;
+    event_log::start::log_workers(options.startup_config(), workers.count());
     let id = NodeId(options.startup_config().node_id);
     let tasks = Tasks::new();
     tls.watch_files(&tasks);

@@ -41,9 +41,22 @@ console.listener.name: {{ $client }}
 {{- end }}
 {{- end }}
 
+{{/* Without a CPU limit, a pod sees all cores of its host. It gets twice the cores that it requests, and at least four. */}}
+{{- define "barnabas.workers" -}}
+{{- $resources := .Values.resources | default dict }}
+{{- if ($resources.limits | default dict).cpu }}
+{{- 0 }}
+{{- else }}
+{{- $cpu := ($resources.requests | default dict).cpu | default 0 | toString }}
+{{- $cores := divf (trimSuffix "m" $cpu) (ternary 1000 1 (hasSuffix "m" $cpu)) }}
+{{- mulf $cores 2 | ceil | int | max 4 | min 1024 }}
+{{- end }}
+{{- end }}
+
 {{- define "barnabas.defaultOptions" -}}
 # A kubelet delays each restart by up to five minutes, so voters that give up could keep missing each other.
 initial.broker.registration.timeout.ms: "2147483647"
+node.worker.threads: {{ include "barnabas.workers" . }}
 {{- if eq (int .Values.nodes) 1 }}
 offsets.topic.replication.factor: 1
 transaction.state.log.replication.factor: 1

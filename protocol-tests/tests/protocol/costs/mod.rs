@@ -2,6 +2,7 @@
 
 mod second {
     mod fetched_records_are_sent_with_sendfile;
+    mod idle_workers_keep_no_memory;
     mod requests_stay_within_their_cost_limits;
 }
 

@@ -110,9 +110,9 @@ macro_rules! node_keys {
         "9223372036854775807", AtLeast(0), ReadOnly, Internal, Inert;
 
     // Network and requests
-    /// The number of network threads of each listener. Here connections share all cores.
+    /// The number of network threads of each listener. See `node.worker.threads`.
     "num.network.threads": i32 = "3", AtLeast(1), ClusterWide, Inert;
-    /// The number of threads that execute requests. Here requests share all cores.
+    /// The number of threads that execute requests. See `node.worker.threads`.
     "num.io.threads": i32 = "8", AtLeast(1), ClusterWide, Inert;
     /// The number of threads for background work. Here background work shares all cores.
     "background.threads": i32 = "10", AtLeast(1), ClusterWide, Inert;
@@ -123,6 +123,9 @@ macro_rules! node_keys {
     /// The memory available to this node, which determines its [limits](limits.md); -1 uses the
     /// cgroup limit or the machine's memory.
     "node.memory.bytes" node_memory_bytes: i64 = "-1", AtLeast(-1), ReadOnly, Own;
+    /// The number of threads that serve connections; 0 for one for each core that the process may
+    /// use. `barnabas dev` ignores it.
+    "node.worker.threads" node_worker_threads: i32 = "0", Between(0, 1024), ReadOnly, Own;
     /// The most memory that one request may need, apart from its frame; -1 for a quarter of
     /// `node.memory.bytes`, up to 192 MiB.
     "request.memory.max.bytes" request_memory_max_bytes: i64 = "-1", AtLeast(-1), ReadOnly, Own;

@@ -103,6 +103,7 @@ pub(crate) fn can_read_cached() -> bool {
 pub(crate) fn evict(_file: &impl AsFd) {}
 
 /// Does nothing: only Linux can start a write without waiting for it.
+#[cfg(not(target_os = "linux"))]
 pub(crate) fn start_writing(_file: &impl AsFd, _len: u64) {}
 
 /// Allocates the first `bytes` of a file without content, by writing zeros.

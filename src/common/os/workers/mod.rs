@@ -9,6 +9,7 @@
 //!
 //! `docs/internals/scheduler.md` has the rules, and the reasons why no task or wake-up is lost.
 
+mod idle_memory;
 mod load;
 mod task;
 
@@ -23,6 +24,7 @@ use std::time::{Duration, Instant};
 use futures_util::future::BoxFuture;
 use parking_lot::Mutex;
 use tokio::runtime::{Handle, Runtime};
+use tokio::sync::Notify;
 use tokio_util::task::TaskTracker;
 use tokio_util::task::task_tracker::TaskTrackerToken;
 
@@ -108,10 +110,12 @@ struct WorkerThread {
     queued_jobs: TaskTracker,
     stop: StopSignal,
     wake_ups: Arc<WakeUps>,
+    /// Notified with each report of the load.
+    has_worked: Notify,
 }
 
 impl WorkerPool {
-    /// Starts one worker thread for each processor.
+    /// Starts the threads of all workers.
     pub fn start(name: &'static str) -> io::Result<Arc<Self>> {
         let count = match node_threads::current() {
             Some(_) => per_worker::worker_count().min(SHARED_PROCESS_WORKERS_MAX),
@@ -140,6 +144,10 @@ impl WorkerPool {
                 .collect(),
             next_worker: AtomicUsize::new(0),
         })
+    }
+
+    pub fn count(&self) -> usize {
+        self.workers.len()
     }
 
     /// The time for which each worker has executed tasks.
@@ -300,11 +308,15 @@ impl Worker {
 
     /// The body of a worker's thread. Returns when the pool has ended, or when the thread was
     /// replaced and has handed over its work.
-    fn run_thread(self: &Arc<Self>, thread: &WorkerThread, runtime: Runtime) {
+    fn run_thread(self: &Arc<Self>, thread: &Arc<WorkerThread>, runtime: Runtime) {
         per_worker::become_worker(self.index);
         thread.id.make_current();
         CURRENT.set(Arc::downgrade(self));
         runtime.spawn(thread.wake_ups.clone().serve());
+        // The first worker is never idle for long, and would only get further wake-ups.
+        if self.index > 0 {
+            runtime.spawn(idle_memory::release_when_idle(thread.clone()));
+        }
         runtime.block_on(node_threads::run_until_crash(thread.stop.wait()));
 
         // If this thread was replaced, the task that blocked it was skipped then, because it was
@@ -455,6 +467,7 @@ impl WorkerThread {
             runtime: runtime.clone(),
             polls: AtomicU64::new(0),
             queued_jobs: TaskTracker::new(),
+            has_worked: Notify::new(),
             stop: StopSignal::default(),
             wake_ups: Arc::default(),
         })

@@ -58,6 +58,7 @@ impl WorkerThread {
     #[cold]
     fn report_load(&self, now_nanos: u64) {
         NEXT_REPORT.set(now_nanos + u64::from(REPORT_INTERVAL.subsec_nanos()));
+        self.has_worked.notify_one();
         let times = ThreadTimes {
             now: Duration::from_nanos(now_nanos),
             cpu: clock::thread_cpu_time(),

@@ -1,7 +1,6 @@
 //! Buffers that a thread keeps from one batch to the next. Zeroing a new buffer would take longer
 //! than decompressing a small batch.
 
-use std::cell::RefCell;
 use std::ops::{Deref, DerefMut};
 
 /// The size of the LZ4 blocks that clients write by default.
@@ -9,8 +8,8 @@ const KEPT_BYTES_MAX: usize = 64 << 10;
 /// Validating a batch uses two buffers at once: an LZ4 block and the window over the records.
 const KEPT_BUFFERS_MAX: usize = 2;
 
-thread_local! {
-    static KEPT: RefCell<Vec<Box<[u8]>>> = const { RefCell::new(Vec::new()) };
+barnabas_base::thread_buffers! {
+    static KEPT: Vec<Box<[u8]>> = Vec::new();
 }
 
 /// A buffer with the bytes of an earlier batch. Its user must read only what it has written.

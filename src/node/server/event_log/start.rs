@@ -68,6 +68,16 @@ pub(crate) fn log_settings<'a>(
     log_memory(config);
 }
 
+/// Logs the number of threads that serve connections.
+pub(crate) fn log_workers(config: &BrokerConfig, workers: usize) {
+    let source = if usize::try_from(config.node_worker_threads) == Ok(workers) {
+        "node.worker.threads"
+    } else {
+        "the cores of this process"
+    };
+    info!(workers, source, "the worker threads of this node");
+}
+
 fn log_memory(config: &BrokerConfig) {
     let bytes = memory::of_node(config.node_memory_bytes);
     let source = match usize::try_from(config.node_memory_bytes) {

@@ -62,6 +62,23 @@ fn the_tools_present_a_certificate_if_the_nodes_ask_for_one() {
 }
 
 #[test]
+fn the_number_of_workers_follows_the_cpu_of_a_pod() {
+    let Some(shell) = Shell::open() else { return };
+    for (values, workers) in [
+        ("nodes=3", "4"),
+        ("resources=null", "4"),
+        ("resources.requests.cpu=2500m", "5"),
+        ("resources.requests.cpu=8", "16"),
+        ("resources.limits.cpu=1", "0"),
+        ("config.node\\.worker\\.threads=3", "3"),
+    ] {
+        let arguments = format!("one --set '{values}'");
+        let rest = render(&shell, &arguments, "node.worker.threads=");
+        assert_eq!(rest.split('"').next(), Some(workers), "{values}");
+    }
+}
+
+#[test]
 fn optional_values_may_be_left_empty() {
     let Some(shell) = Shell::open() else { return };
     let values =
