@@ -11,6 +11,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Display;
+use std::pin::pin;
+use std::slice;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
@@ -27,6 +29,7 @@ use super::config::FetcherConfig;
 use super::fetch_state::{BACKOFF, FetchState, Truncation, has_become_lasting};
 use super::follower_throttle::{self, Admission, FollowerThrottle, Place};
 use super::leader_link::{Exchange, FetcherId, LeaderLink, Outcome};
+use super::slow_dirs::DiskWaits;
 use super::worker_time::WorkerTime;
 use crate::background_work::RETRY_DELAY;
 use crate::changed_partitions::PartitionKey;
@@ -89,6 +92,7 @@ pub(super) struct Fetcher {
     /// The limit of the quota when it was last asked for a grant.
     applied_limit: i64,
     worker_time: WorkerTime,
+    disk_waits: DiskWaits,
 }
 
 /// A rise of a log start offset.
@@ -165,6 +169,7 @@ impl Fetcher {
         config: FetcherConfig,
         connector: NodeConnector,
         manager: Arc<ReplicaManager>,
+        disk_waits: DiskWaits,
     ) -> Self {
         assignment.mark_changed();
         let dir = match id.dir {
@@ -190,6 +195,7 @@ impl Fetcher {
             responses: Arc::default(),
             applied_limit: i64::MAX,
             worker_time: WorkerTime::default(),
+            disk_waits,
         }
     }
 
@@ -241,8 +247,9 @@ impl Fetcher {
             .new_starts
             .keys()
             .filter_map(|key| self.partitions.get(key));
-        let partitions = followed.map(|it| it.partition.clone()).collect();
-        let failed = self.manager.sync_log_starts(partitions).await;
+        let partitions = Vec::from_iter(followed.map(|it| it.partition.clone()));
+        let syncs = self.manager.sync_log_starts(partitions.clone());
+        let failed = self.disk_waits.watch(&partitions, syncs).await;
         let failed = BTreeSet::from_iter(failed.iter().map(|it| it.key()));
         self.new_starts.retain(|key, change| {
             if let Some(it) = self.partitions.get_mut(key) {
@@ -574,7 +581,7 @@ impl Fetcher {
     async fn apply_results(&mut self, mut results: Results) {
         let mut writes = FuturesUnordered::new();
         let mut truncations = Vec::new();
-        for key in find_missed_markers(&self.partitions, &results).await {
+        for key in find_missed_markers(&self.partitions, &results, &self.disk_waits).await {
             results.remove(&key);
             truncations.push((key, Some(Truncation::AfterMissedMarker)));
         }
@@ -655,9 +662,11 @@ impl Fetcher {
         } else {
             0
         };
+        let waits = self.disk_waits.clone();
         let mut write = Box::pin(async move {
-            let stored = partition.store_fetched(position, records, inline_bytes_max);
-            (partition.key(), stored.await)
+            let stored = pin!(partition.store_fetched(position, records, inline_bytes_max));
+            let stored = waits.watch(slice::from_ref(&partition), stored).await;
+            (partition.key(), stored)
         });
 
         // Most appends are written on this thread and finish in their first poll. The others are
@@ -719,6 +728,10 @@ impl Fetcher {
         let Some(truncation) = truncation else {
             return self.record_result(key, Err(FollowerFault::NoCommonOffset));
         };
+        // A fetcher that was replaced leaves the decision to its successor.
+        if self.assignment.has_changed().is_err() {
+            return;
+        }
         let followed = &self.partitions[&key];
         let manager = self.manager.clone();
         let partition = followed.partition.clone();
@@ -726,6 +739,9 @@ impl Fetcher {
         let truncated = followed
             .partition
             .run_blocking_write(move || manager.truncate(&partition, &position, &truncation));
+        let truncated = self
+            .disk_waits
+            .watch(slice::from_ref(&followed.partition), truncated);
         let truncated = truncated.await.unwrap_or_else(|fault| Err(fault.into()));
 
         // The follower has not applied the high watermark of the response that caused the
@@ -777,6 +793,7 @@ impl Fetcher {
 async fn find_missed_markers(
     partitions: &BTreeMap<PartitionKey, Followed>,
     results: &Results,
+    waits: &DiskWaits,
 ) -> Vec<PartitionKey> {
     let mut found = Vec::new();
     for (key, fetched) in results {
@@ -784,11 +801,10 @@ async fn find_missed_markers(
             continue;
         };
         let it = &partitions[key];
-        if it
+        let search = it
             .partition
-            .misses_marker(&it.position, it.first_fetched_offset, batches)
-            .await
-        {
+            .misses_marker(&it.position, it.first_fetched_offset, batches);
+        if waits.watch(slice::from_ref(&it.partition), search).await {
             found.push(*key);
         }
     }

@@ -50,8 +50,13 @@ impl Partition {
         let has_role = is_following || self.held_epoch() == Some(position.leader_epoch);
 
         // The response continues the log as it was at the time of the request. Another fetcher may
-        // have appended or truncated since, while the partition was being handed over.
-        if has_role && log.log_end_offset() == position.log_end_offset {
+        // have appended or truncated since, while the partition was being handed over. It may
+        // even have done both, and arrived at the same end. But two logs whose last records have
+        // the same offset and epoch are equal.
+        let end = log.log_end_offset();
+        let is_same_log = end == position.log_end_offset
+            && self.reader().epoch_at(end - 1) == position.last_epoch;
+        if has_role && is_same_log {
             Ok(())
         } else {
             Err(FollowerFault::Outdated)

@@ -98,6 +98,21 @@ async fn fetch_and_checkpoint(node: &TestNode, high_watermark: i64) {
 }
 
 #[tokio::test]
+async fn a_replaced_fetcher_does_not_truncate_what_its_successor_has_copied() {
+    let dir = TempDir::new();
+    let node = former_leader(dir.path());
+    let old = position(&node);
+    truncate(&node, 6).unwrap();
+    store(&node, response(6, 1)).await.unwrap();
+    assert_eq!(position(&node).log_end_offset, old.log_end_offset);
+    let late = node
+        .manager
+        .truncate(&node.partition(), &old, &Truncation::To(6));
+    assert!(matches!(late, Err(FollowerFault::Outdated)));
+    assert_eq!(position(&node).log_end_offset, 9);
+}
+
+#[tokio::test]
 async fn responses_of_a_replaced_leader_change_nothing() {
     let dir = TempDir::new();
     let node = former_leader(dir.path());

@@ -180,7 +180,7 @@ impl ReplicaManager {
             leader_epoch,
             log_start_offset: partition.reader().log_start_offset(),
             log_end_offset,
-            last_epoch: None,
+            last_epoch: partition.reader().epoch_at(log_end_offset - 1),
             bytes_max: 0,
         };
         let this = self.clone();

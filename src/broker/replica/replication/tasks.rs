@@ -107,8 +107,8 @@ impl Fetchers {
         self.basis = None;
         match change {
             // A shared fetcher may be waiting for that disk, and would not notice a new assignment.
-            // So a new one takes its place. When the old one continues, it appends nothing that
-            // the new one has appended (see `Partition::check_position`), and then ends.
+            // So a new one takes its place. When the old one continues, it neither appends to nor
+            // truncates a log that has changed (see `Partition::check_position`), and then ends.
             DirChange::Separated => self.running.retain(|id, _| id.dir.is_some()),
             DirChange::Returned(dir) => self.running.retain(|id, _| id.dir != Some(dir)),
         }
@@ -162,7 +162,8 @@ impl Fetchers {
             self.running.insert(id.clone(), sender);
             let connector = self.connector.clone();
             let manager = self.manager.clone();
-            let fetcher = Fetcher::new(id, receiver, self.config, connector, manager);
+            let waits = self.slow_dirs.waits_of(&id);
+            let fetcher = Fetcher::new(id, receiver, self.config, connector, manager, waits);
             self.tasks.spawn("replica-fetcher", fetcher.run());
         }
     }
