@@ -446,7 +446,8 @@ fn check_dynamic_limits(current: &BrokerConfig, next: &BrokerConfig) -> Result<(
             "Log cleaner threads cannot be reduced to less than half the current value {old}"
         )));
     }
-    if i64::from(new) > i64::from(old) * 2 {
+    // Kafka refuses a change to 0. Here that pauses compaction, so there must be a way back.
+    if i64::from(new) > i64::from(old.max(1)) * 2 {
         return Err(ConfigError::invalid_config(format!(
             "Log cleaner threads cannot be increased to more than double the current value {old}"
         )));

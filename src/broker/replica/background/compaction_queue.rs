@@ -1,5 +1,7 @@
 //! Runs the compactions of all log directories on `log.cleaner.threads` threads. A long one takes
 //! one thread, and holds up no other while another thread is free.
+//!
+//! A log may wait here for long, so its range is chosen only when its compaction begins.
 
 use std::collections::{HashMap, VecDeque};
 use std::sync::Arc;
@@ -10,7 +12,6 @@ use parking_lot::Mutex;
 use tokio::sync::Notify;
 use tokio::task::JoinHandle;
 
-use super::log_cleaner::Candidate;
 use crate::changed_partitions::PartitionKey;
 use crate::manager::ReplicaManager;
 use crate::partition::Partition;
@@ -23,19 +24,19 @@ const LOGGER: &str = "barnabas::replica::background::log_cleaner";
 #[derive(Default)]
 pub(crate) struct CompactionQueue {
     state: Mutex<State>,
-    /// Signals new candidates and new options.
+    /// Signals new logs and new options.
     changed: Notify,
 }
 
 #[derive(Default)]
 struct State {
-    waiting: VecDeque<Candidate>,
+    waiting: VecDeque<Arc<Partition>>,
     /// The partitions that wait or are being compacted, and whether a round has skipped them.
     busy: HashMap<PartitionKey, bool>,
 }
 
 impl CompactionQueue {
-    /// Returns whether a round must skip a partition, because a range of it is already chosen. It
+    /// Returns whether a round must skip a partition, because it waits or is being compacted. It
     /// is visited again after that compaction.
     pub(super) fn postpone_if_busy(&self, key: PartitionKey) -> bool {
         let mut state = self.state.lock();
@@ -43,19 +44,15 @@ impl CompactionQueue {
         is_skipped.map(|it| *it = true).is_some()
     }
 
-    /// Adds the candidates of a round behind those of earlier ones, which therefore never starve.
-    pub(super) fn add(&self, candidates: Vec<Candidate>) {
+    /// Adds the logs of a round behind those of earlier ones, which therefore never starve.
+    pub(super) fn add(&self, partitions: impl Iterator<Item = Arc<Partition>>) {
         let mut state = self.state.lock();
-        for candidate in candidates {
+        for partition in partitions {
             // A partition that moves can be in the rounds of two directories.
-            if state
-                .busy
-                .insert(candidate.partition.key(), false)
-                .is_some()
-            {
-                state.busy.insert(candidate.partition.key(), true);
-            } else {
-                state.waiting.push_back(candidate);
+            let is_busy = state.busy.contains_key(&partition.key());
+            state.busy.insert(partition.key(), is_busy);
+            if !is_busy {
+                state.waiting.push_back(partition);
             }
         }
         drop(state);
@@ -66,7 +63,7 @@ impl CompactionQueue {
         self.changed.notify_one();
     }
 
-    fn pop(&self) -> Option<Candidate> {
+    fn pop(&self) -> Option<Arc<Partition>> {
         self.state.lock().waiting.pop_front()
     }
 
@@ -76,10 +73,10 @@ impl CompactionQueue {
         }
     }
 
-    /// Leaves a candidate to a later round.
-    fn put_back(&self, candidate: &Candidate) {
-        self.finish(&candidate.partition);
-        candidate.partition.requeue_for_cleanup();
+    /// Leaves a log to a later round.
+    fn put_back(&self, partition: &Partition) {
+        self.finish(partition);
+        partition.requeue_for_cleanup();
     }
 }
 
@@ -96,12 +93,12 @@ impl ReplicaManager {
             let threads = usize::try_from(threads).unwrap_or(0);
             // Without any thread, the waiting logs must return to the rounds for their retention.
             while (running.len() < threads || threads == 0)
-                && let Some(candidate) = queue.pop()
+                && let Some(partition) = queue.pop()
             {
-                if threads == 0 || candidate.dir.watch.is_hanging() {
-                    queue.put_back(&candidate);
+                if threads == 0 || partition.dir().watch.is_hanging() {
+                    queue.put_back(&partition);
                 } else {
-                    running.push(self.run_until_hanging(candidate, &tasks));
+                    running.push(self.run_until_hanging(partition, &tasks));
                 }
             }
             tokio::select! {
@@ -122,13 +119,13 @@ impl ReplicaManager {
     /// Compacts a log. Returns the unfinished job if its disk hangs.
     async fn run_until_hanging(
         self: &Arc<Self>,
-        candidate: Candidate,
+        partition: Arc<Partition>,
         tasks: &Tasks,
     ) -> Option<JoinHandle<()>> {
-        let dir = candidate.dir.clone();
+        let dir = partition.dir();
         let job = RunningCompaction {
             manager: self.clone(),
-            candidate,
+            partition,
         };
         let tasks = tasks.clone();
         let mut job = tasks::spawn_blocking(move || job.run(&tasks));
@@ -143,12 +140,12 @@ impl ReplicaManager {
 /// Frees its partition for later rounds when it is dropped, also after a panic.
 struct RunningCompaction {
     manager: Arc<ReplicaManager>,
-    candidate: Candidate,
+    partition: Arc<Partition>,
 }
 
 impl RunningCompaction {
     fn run(self, tasks: &Tasks) {
-        self.manager.clean_candidate(&self.candidate, tasks);
+        self.manager.compact_if_due(&self.partition, tasks);
     }
 }
 
@@ -160,6 +157,6 @@ impl Drop for RunningCompaction {
                 "a log was not compacted, because the compaction panicked; this is a bug in the broker"
             );
         }
-        self.manager.compactions.finish(&self.candidate.partition);
+        self.manager.compactions.finish(&self.partition);
     }
 }

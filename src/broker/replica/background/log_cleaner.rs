@@ -37,9 +37,9 @@ const PROGRESS_INTERVAL: Duration = Duration::from_secs(10);
 const THROTTLE_STEP_BYTES: u64 = 64 << 10;
 
 /// A partition whose log has enough dirty records to be compacted.
-pub(super) struct Candidate {
-    pub(super) partition: Arc<Partition>,
-    pub(super) dir: Arc<LogDir>,
+struct Candidate {
+    partition: Arc<Partition>,
+    dir: Arc<LogDir>,
     part: CleanableRange,
     /// The generation of the partition's compaction lock in which `part` was selected.
     generation: u32,
@@ -229,7 +229,8 @@ impl ReplicaManager {
         let ratios = candidates.iter().map(|it| it.part.dirty_ratio());
         self.cleaner_stats.lock().begin_round(ratios);
         if self.options.current().config.log_cleaner_threads > 0 {
-            self.compactions.add(candidates);
+            self.compactions
+                .add(candidates.into_iter().map(|it| it.partition));
         }
         next
     }
@@ -255,12 +256,15 @@ impl ReplicaManager {
         }
     }
 
-    /// Compacts a log under its compaction lock. If the chosen range is outdated, as after a
-    /// truncation, the partition is queued again instead.
-    pub(super) fn clean_candidate(&self, candidate: &Candidate, tasks: &Tasks) {
-        match candidate.partition.compaction.begin(candidate.generation) {
-            Some(_running) => self.compact(candidate, tasks),
-            None => candidate.partition.queue_for_cleanup(),
+    /// Chooses the range of a log, and compacts it under its compaction lock. If there is none any
+    /// more, or a truncation makes it outdated, the next round visits the partition again.
+    pub(super) fn compact_if_due(&self, partition: &Arc<Partition>, tasks: &Tasks) {
+        if let (Some(candidate), _) = partition.candidate_and_next_check_ms()
+            && let Some(_running) = partition.compaction.begin(candidate.generation)
+        {
+            self.compact(&candidate, tasks);
+        } else {
+            partition.queue_for_cleanup();
         }
     }
 
@@ -269,8 +273,11 @@ impl ReplicaManager {
         let Candidate {
             partition, part, ..
         } = candidate;
-        let is_interrupted =
-            || partition.compaction.generation() != candidate.generation || partition.is_pinned();
+        let is_interrupted = || {
+            partition.compaction.generation() != candidate.generation
+                || partition.is_pinned()
+                || !partition.reader().config().compact
+        };
         if partition.is_pinned() {
             return partition.queue_for_cleanup();
         }

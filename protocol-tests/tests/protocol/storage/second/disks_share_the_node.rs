@@ -11,7 +11,7 @@ use protocol_tests::log_dirs::{
 use protocol_tests::measure::count_system_calls;
 use protocol_tests::metrics::MetricsEndpoint;
 use protocol_tests::slow_disk::{HeldCalls, HeldSyncs};
-use protocol_tests::topics::{create_topic, set_option};
+use protocol_tests::topics::{BROKER, alter_option, create_topic, set_option};
 use protocol_tests::wait::pause;
 use protocol_tests::wire::{Connection, encode_batch, frame, produce, record};
 use protocol_tests::{Broker, BrokerKind, skip_unless_barnabas};
@@ -87,6 +87,21 @@ fn write_segments(client: &mut Connection, topic: &str) {
     }
 }
 
+/// Begins a compaction of a topic, which does not end until it is released.
+fn hold_compaction(node: &Broker, topic: &str) -> HeldCalls {
+    // The result of a compaction gets this name first.
+    let cleaned = format!("{topic}-0/00000000000000000000.log.cleaned");
+    let held = HeldCalls::of_future_file(node, "?open,openat", node.log_dir().join(cleaned));
+    set_option(
+        &mut Connection::open(node),
+        topic,
+        "cleanup.policy",
+        "compact",
+    );
+    held.wait_for_call();
+    held
+}
+
 #[test]
 fn a_long_compaction_takes_only_one_of_the_threads() {
     skip_unless_barnabas!();
@@ -100,13 +115,7 @@ fn a_long_compaction_takes_only_one_of_the_threads() {
         create_topic(&mut client, topic, &[("segment.bytes", "1048576")]);
         write_segments(&mut client, topic);
     }
-    // The result of a compaction gets this name first.
-    let cleaned = node
-        .log_dir()
-        .join("long-0/00000000000000000000.log.cleaned");
-    let held = HeldCalls::of_future_file(&node, "?open,openat", cleaned);
-    set_option(&mut client, "long", "cleanup.policy", "compact");
-    held.wait_for_call();
+    let held = hold_compaction(&node, "long");
     set_option(&mut client, "short", "cleanup.policy", "compact");
     node.wait_until("the other log is compacted", || {
         compacted_up_to(&node, "short") == 2
@@ -116,6 +125,49 @@ fn a_long_compaction_takes_only_one_of_the_threads() {
     node.wait_until("the first log is compacted", || {
         compacted_up_to(&node, "long") == 2
     });
+}
+
+#[test]
+fn a_log_that_waits_for_a_thread_is_spared_if_its_policy_changes_back() {
+    skip_unless_barnabas!();
+    let node = Broker::start_with(&[("log.cleaner.backoff.ms", "50")]);
+    let mut client = Connection::open(&node);
+    for topic in ["long", "spared", "last"] {
+        create_topic(&mut client, topic, &[("segment.bytes", "1048576")]);
+        write_segments(&mut client, topic);
+    }
+    let held = hold_compaction(&node, "long");
+    set_option(&mut client, "spared", "cleanup.policy", "compact");
+    pause(Duration::from_millis(500));
+    set_option(&mut client, "spared", "cleanup.policy", "delete");
+    set_option(&mut client, "last", "cleanup.policy", "compact");
+    held.release();
+    node.wait_until("the queue is empty", || compacted_up_to(&node, "last") == 2);
+    assert_eq!(client.fetch("spared", 0)[0].0, 0);
+}
+
+#[test]
+fn a_cleaner_without_threads_can_be_given_one() {
+    skip_unless_barnabas!();
+    let options = [
+        ("log.cleaner.threads", "0"),
+        ("log.cleaner.backoff.ms", "50"),
+    ];
+    let node = Broker::start_with(&options);
+    let mut client = Connection::open(&node);
+    create_topic(
+        &mut client,
+        "t",
+        &[("segment.bytes", "1048576"), ("cleanup.policy", "compact")],
+    );
+    write_segments(&mut client, "t");
+    pause(Duration::from_millis(300));
+    assert_eq!(compacted_up_to(&node, "t"), -1);
+    assert_eq!(
+        alter_option(&mut client, (BROKER, ""), "log.cleaner.threads", Some("1")),
+        0
+    );
+    node.wait_until("the log is compacted", || compacted_up_to(&node, "t") == 2);
 }
 
 #[test]
