@@ -1,7 +1,7 @@
 //! Writes the markers of prepared transactions to their partitions, on this broker and on others
 //! (TransactionMarkerChannelManager). It retries for as long as this broker is their coordinator.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -18,7 +18,7 @@ use super::remote_markers::RemoteMarker;
 use super::txn::TxnMachine;
 use super::txn::requests::{Event, Marker, MarkersMissing, MarkersWritten, WriteMarkers};
 use barnabas_base::logging::warn;
-use barnabas_base::{Backoff, NodeId, TopicPartition};
+use barnabas_base::{Backoff, DirectoryId, NodeId, TopicPartition};
 use barnabas_metadata::names::GROUP_METADATA_TOPIC;
 use barnabas_os::clock;
 use barnabas_os::tasks::Tasks;
@@ -71,7 +71,8 @@ impl MarkerWriter {
         let mut backoff = Backoff::doubling(RETRY_DELAY_MIN);
         loop {
             let missing_before = partitions.len();
-            partitions = self.write_all(marker, partitions).await;
+            let is_retry = backoff.failures() > 0;
+            partitions = self.write_all(marker, partitions, is_retry).await;
             let Some(machine) = machine.upgrade().filter(|it| !it.is_stopped()) else {
                 return;
             };
@@ -101,6 +102,7 @@ impl MarkerWriter {
         &self,
         marker: Marker,
         partitions: Vec<TopicPartition>,
+        is_retry: bool,
     ) -> Vec<TopicPartition> {
         let image = (self.leaders.image)();
         let mut by_leader: BTreeMap<NodeId, Vec<TopicPartition>> = BTreeMap::new();
@@ -111,7 +113,7 @@ impl MarkerWriter {
         }
         let attempts = by_leader
             .into_iter()
-            .map(|(leader, partitions)| self.write_at(leader, marker, partitions));
+            .map(|(leader, partitions)| self.write_at(leader, marker, partitions, is_retry));
         let mut remaining = join_all(attempts).await.concat();
         remaining.sort_by(Ord::cmp);
         remaining
@@ -124,6 +126,7 @@ impl MarkerWriter {
         leader: NodeId,
         marker: Marker,
         mut partitions: Vec<TopicPartition>,
+        is_retry: bool,
     ) -> Vec<TopicPartition> {
         if leader == self.node {
             let results = join_all(partitions.iter().map(|it| self.write(it, marker))).await;
@@ -134,11 +137,23 @@ impl MarkerWriter {
         let remote = RemoteMarker {
             marker,
             partitions: partitions.clone(),
+            dirs: (!is_retry).then(|| self.dirs_at(leader, &partitions)),
         };
         self.outboxes
             .send(leader, remote)
             .await
             .unwrap_or(partitions)
+    }
+
+    /// The log directories in which a broker has these partitions, as far as the metadata has them.
+    fn dirs_at(&self, broker: NodeId, partitions: &[TopicPartition]) -> BTreeSet<DirectoryId> {
+        let image = (self.leaders.image)();
+        let dir_of = |name: &TopicPartition| {
+            let partition = image.partition(&name.topic, name.partition)?;
+            let position = partition.replicas.iter().position(|it| *it == broker)?;
+            partition.directories.get(position).copied()
+        };
+        partitions.iter().filter_map(dir_of).collect()
     }
 
     /// Appends a marker to a partition that this broker leads, and waits until it is committed.

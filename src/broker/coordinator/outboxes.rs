@@ -14,6 +14,8 @@ use barnabas_os::tasks::Tasks;
 
 /// The most partitions in one message, unless a single item has more.
 pub(crate) const PARTITIONS_PER_MESSAGE: usize = 1000;
+/// The most items that are left in the queue in the search for those of one message.
+const SKIPPED_MAX: usize = 256;
 
 /// A request to another broker that can share a message with others.
 pub(crate) trait Item: Send + Sized + 'static {
@@ -32,6 +34,11 @@ pub(crate) trait Item: Send + Sized + 'static {
     fn id(&self) -> Self::Id;
 
     fn partition_count(&self) -> usize;
+
+    /// Whether this item may be in a message that begins with `first`.
+    fn may_join(&self, _first: &Self) -> bool {
+        true
+    }
 }
 
 /// Sends one message, and returns an outcome for each item in its order.
@@ -111,16 +118,23 @@ impl<T: Item> Outboxes<T> {
     fn take_message(&self, address: &T::Address) -> Option<Vec<Waiting<T>>> {
         let mut boxes = self.boxes.lock();
         let outbox = boxes.get_mut(address)?;
-        let mut message = Vec::new();
+        let mut message: Vec<Waiting<T>> = Vec::new();
         let mut ids = HashSet::new();
         let mut partitions = 0;
-        while let Some((item, _)) = outbox.queue.front() {
-            partitions += item.partition_count();
-            let fits = message.is_empty() || partitions <= PARTITIONS_PER_MESSAGE;
-            if !fits || !ids.insert(item.id()) {
-                break;
+        let mut skipped = 0;
+        while let Some((item, _)) = outbox.queue.get(skipped)
+            && skipped < SKIPPED_MAX
+        {
+            let fits = message.first().is_none_or(|(first, _)| {
+                partitions + item.partition_count() <= PARTITIONS_PER_MESSAGE
+                    && item.may_join(first)
+            });
+            if fits && ids.insert(item.id()) {
+                partitions += item.partition_count();
+                message.extend(outbox.queue.remove(skipped));
+            } else {
+                skipped += 1;
             }
-            message.extend(outbox.queue.pop_front());
         }
         if !message.is_empty() {
             return Some(message);
@@ -156,6 +170,10 @@ mod tests {
 
         fn partition_count(&self) -> usize {
             self.1
+        }
+
+        fn may_join(&self, first: &Self) -> bool {
+            (self.0 < 7) == (first.0 < 7)
         }
     }
 
@@ -198,9 +216,15 @@ mod tests {
     }
 
     #[tokio::test]
+    async fn items_that_may_not_join_a_message_get_the_next() {
+        let letters = [1, 8, 2, 9].map(|id| (id, 1));
+        assert_eq!(messages::<false>(&letters).await, [[1, 2], [8, 9]]);
+    }
+
+    #[tokio::test]
     async fn a_message_has_no_id_twice_and_a_limited_size() {
         let letters = [(1, 1), (2, 1), (1, 1), (3, 5000), (4, 1)];
-        let expected = [vec![1, 2], vec![1], vec![3], vec![4]];
+        let expected = [vec![1, 2, 4], vec![1], vec![3]];
         assert_eq!(messages::<false>(&letters).await, expected);
     }
 }

@@ -10,7 +10,7 @@ use super::markers::is_final;
 use super::outboxes::{Item, Outboxes};
 use super::txn::records::by_topic;
 use super::txn::requests::Marker;
-use barnabas_base::{NodeId, TopicPartition};
+use barnabas_base::{DirectoryId, NodeId, TopicPartition};
 use barnabas_client::ConnectionPool;
 use barnabas_os::tasks::Tasks;
 use barnabas_protocol::error::ErrorCode;
@@ -22,6 +22,8 @@ use barnabas_protocol::messages::txn_markers::{
 pub(super) struct RemoteMarker {
     pub(super) marker: Marker,
     pub(super) partitions: Vec<TopicPartition>,
+    /// The log directories of these partitions on that broker; `None` for a retry.
+    pub(super) dirs: Option<BTreeSet<DirectoryId>>,
 }
 
 impl Item for RemoteMarker {
@@ -40,6 +42,12 @@ impl Item for RemoteMarker {
 
     fn partition_count(&self) -> usize {
         self.partitions.len()
+    }
+
+    /// A response waits for all its markers. So only those for the same disks share a request, and
+    /// none that has failed before.
+    fn may_join(&self, first: &Self) -> bool {
+        self.dirs.is_some() && self.dirs == first.dirs
     }
 }
 
@@ -104,7 +112,11 @@ fn finished_partitions<'a>(
     done
 }
 
-fn entry(RemoteMarker { marker, partitions }: &RemoteMarker) -> WritableTxnMarker {
+fn entry(
+    RemoteMarker {
+        marker, partitions, ..
+    }: &RemoteMarker,
+) -> WritableTxnMarker {
     let topics = by_topic(partitions).map(|topic| WritableTxnMarkerTopic {
         name: topic.name,
         partition_indexes: topic.partitions,

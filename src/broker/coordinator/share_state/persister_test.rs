@@ -13,7 +13,7 @@ use super::ranges::tests::range;
 use super::requests::{InitializeState, ReadState, WriteState};
 use super::writes::{PendingWrite, WriteQueues};
 use crate::testkit::{TestGroupNode, new_topic_records, topic_id};
-use barnabas_base::{LeaderEpoch, NodeId};
+use barnabas_base::LeaderEpoch;
 use barnabas_metadata::names::SHARE_GROUP_STATE_TOPIC;
 use barnabas_os::tasks::Tasks;
 use barnabas_protocol::error::ErrorCode;
