@@ -412,11 +412,19 @@ fn check_pattern(pattern: &str) -> Result<(), Refusal> {
 /// Raises the group epoch if requested or if the subscribed topics changed.
 fn bump_epoch_if_needed(draft: &mut GroupDraft<'_>, bumps: bool, inputs: &DecisionInputs<'_>) {
     // Hashing all subscribed topics is too costly for every heartbeat, and the hash cannot have
-    // changed unless the metadata or a subscription has.
-    if !bumps && inputs.known.version == Some(inputs.view.version) {
+    // changed unless the metadata or the set of these topics has.
+    let is_metadata_known = inputs.known.version == Some(inputs.view.version);
+    if !bumps && is_metadata_known {
         return;
     }
-    let hash = subscription::group_hash(&draft.group, &inputs.view.image);
+    let has_same_topics = |it: &&ConsumerGroup| it.subscribed().eq(draft.group.subscribed());
+    let hash = match draft
+        .original
+        .filter(|it| is_metadata_known && has_same_topics(it))
+    {
+        Some(original) => original.metadata_hash,
+        None => subscription::group_hash(&draft.group, &inputs.view.image),
+    };
     if bumps || hash != draft.group.metadata_hash {
         draft.bump_epoch(hash);
     }

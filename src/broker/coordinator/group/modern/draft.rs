@@ -14,6 +14,8 @@ pub(crate) trait Replay: Clone {
 /// A group with changes that are not committed yet, and the records of these changes.
 pub(crate) struct Draft<'a, G: Replay> {
     pub(crate) group: Cow<'a, G>,
+    /// The group before all changes, unless it is new.
+    pub(crate) original: Option<&'a G>,
     pub(crate) records: Vec<GroupRecord>,
     /// Whether the group is new or was converted from another type.
     pub(crate) is_new: bool,
@@ -24,6 +26,7 @@ impl<'a, G: Replay> Draft<'a, G> {
     pub(crate) fn of(group: &'a G) -> Self {
         Self {
             group: Cow::Borrowed(group),
+            original: Some(group),
             records: Vec::new(),
             is_new: false,
         }
@@ -33,6 +36,7 @@ impl<'a, G: Replay> Draft<'a, G> {
     pub(crate) fn of_new(group: G, records: Vec<GroupRecord>) -> Self {
         Self {
             group: Cow::Owned(group),
+            original: None,
             records,
             is_new: true,
         }
