@@ -46,8 +46,9 @@ pub(super) struct FrameMemory {
     pub(super) reservation: Reservation,
     /// What the reservation has to grow to before the connection goes on.
     wanted: usize,
-    /// How many of `SPEED_CHECKS` were made.
+    /// How many of `SPEED_CHECKS` were made, and for which value of `wanted`.
     speed_checks: usize,
+    checked_for: usize,
     pub(super) watch: StallWatch,
     /// Set after each read from the client, and cleared by `watch`.
     pub(super) has_progressed: AtomicBool,
@@ -62,14 +63,17 @@ impl FrameMemory {
         stream: &TcpStream,
         on_check: impl Fn(),
     ) {
+        if std::mem::replace(&mut self.checked_for, self.wanted) != self.wanted {
+            self.speed_checks = 0;
+        }
         let purpose = || {
             on_check();
             frame.purpose_on(frame.route())
         };
         while let Some(pause) = SPEED_CHECKS.get(self.speed_checks) {
             self.speed_checks += 1;
-            let arrived = frame.received.len() + stream.unread_bytes();
-            if arrived >= frame.size.min(QUICK_BYTES) {
+            let missing = frame.size.saturating_sub(frame.received.len());
+            if stream.unread_bytes() >= missing.min(QUICK_BYTES) {
                 self.reservation.allow_overtaking();
                 break;
             }
@@ -135,6 +139,7 @@ impl ArrivingFrame<'_> {
                 reservation: account.reservation(holder),
                 wanted: 0,
                 speed_checks: 0,
+                checked_for: 0,
                 watch: StallWatch::default(),
                 has_progressed: false.into(),
             })

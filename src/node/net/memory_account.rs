@@ -101,6 +101,8 @@ pub struct MemoryAccount {
     in_responses: AtomicUsize,
     /// The part of `used` for frames that have overtaken their queue.
     in_overtakers: AtomicUsize,
+    /// Wakes a frame that may overtake when another has left room for it.
+    overtaker_left: Notify,
     /// The part of `used` that each `Holder` has.
     of_holders: [AtomicUsize; USERS],
     hasher: RandomState,
@@ -148,6 +150,7 @@ impl MemoryAccount {
             used: 0.into(),
             in_responses: 0.into(),
             in_overtakers: 0.into(),
+            overtaker_left: Notify::new(),
             of_holders: std::array::from_fn(|_| 0.into()),
             hasher: RandomState::new(),
             waiters: Default::default(),
@@ -324,7 +327,7 @@ impl Reservation {
         self.0.bytes
     }
 
-    /// Marks this as the reservation of a frame that arrives quickly.
+    /// Marks this as the reservation of a frame that arrives quickly, until it has grown.
     pub(super) fn allow_overtaking(&mut self) {
         self.0.may_overtake = true;
     }
@@ -358,6 +361,7 @@ impl Reservation {
                 biased;
                 () = clock::sleep_until(check_at) => check_at = clock::now() + CHECK_INTERVAL,
                 () = waiter.turn.notified() => continue,
+                () = account.overtaker_left.notified(), if this.may_overtake => continue,
             }
             let current = purpose();
             if current != waiter.purpose {
@@ -391,6 +395,7 @@ impl Reserved {
         }
         let account = &*self.account;
         self.bytes += bytes;
+        self.may_overtake = false;
         account.held_by(self.holder).fetch_add(bytes, Relaxed);
         if let Some(since) = self.waits_since.take() {
             let waited_ms = (clock::now() - since).as_millis();
@@ -492,12 +497,14 @@ impl Drop for Reserved {
         if let Some(purpose) = self.exceeds {
             self.account.is_exceeded[purpose as usize].store(false, SeqCst);
         }
+        self.account.release(self.holder, self.bytes);
         if self.overtaken_bytes > 0 {
-            self.account
+            let account = &self.account;
+            account
                 .in_overtakers
                 .fetch_sub(self.overtaken_bytes, SeqCst);
+            account.overtaker_left.notify_one();
         }
-        self.account.release(self.holder, self.bytes);
     }
 }
 
