@@ -40,9 +40,6 @@ fn measure(contestant: &Contestant) -> io::Result<Measurement> {
     let log_dirs = Vec::from_iter(disks.iter().map(SlowDisk::log_dir));
     node.set_option("metadata.log.dir", &node.log_dir().display().to_string());
     node.set_option("log.dirs", &log_dirs.join(","));
-    // After a kill, Kafka waits until its old session has expired.
-    node.set_option("broker.session.timeout.ms", "2000");
-    node.set_option("broker.heartbeat.interval.ms", "200");
     cluster.start_all();
     let topic = cluster.create_topic_on("disks", &[&[1][..]; PARTITIONS as usize], &[]);
     let targets = (0..PARTITIONS).map(|partition| TopicIdPartition { topic, partition });
@@ -50,6 +47,10 @@ fn measure(contestant: &Contestant) -> io::Result<Measurement> {
 
     fill(&cluster, &targets)?;
     cluster.kill(1);
+    // After a kill, Kafka waits until its old session has expired.
+    let node = cluster.node_mut(1);
+    node.set_option("broker.session.timeout.ms", "2000");
+    node.set_option("broker.heartbeat.interval.ms", "200");
     let began = Instant::now();
     cluster.launch(&[1]);
     let last_batch = i64::from((BATCHES - 1) * BATCH_RECORDS);
@@ -57,6 +58,7 @@ fn measure(contestant: &Contestant) -> io::Result<Measurement> {
         wait_until_fetched(cluster.node(1).port(), *target, last_batch, began)?;
     }
     let start = began.elapsed();
+    cluster.wait_until_in_sync("disks");
 
     fill(&cluster, &targets)?;
     let cpu = total_cpu_time(&cluster)?;
@@ -73,5 +75,12 @@ fn measure(contestant: &Contestant) -> io::Result<Measurement> {
 fn fill(cluster: &Cluster, targets: &[TopicIdPartition]) -> io::Result<()> {
     let batch = Batch::new(64 << 10, BATCH_RECORDS);
     let load = ProduceLoad::new(cluster.node(1).port(), targets.to_vec(), batch);
-    produce::run(&load.with_requests(BATCHES.into(), 2)).map(drop)
+    let load = load.with_requests(BATCHES.into(), 2);
+    // With its short session, a node of Kafka that has just started may be fenced for a moment.
+    produce::run(&load)
+        .or_else(|_| {
+            cluster.wait_until_in_sync("disks");
+            produce::run(&load)
+        })
+        .map(drop)
 }

@@ -48,6 +48,7 @@ pub(super) const REGIONS: Cell = Cell {
 const OPTIONS: &[(&str, &str)] = &[
     ("transaction.state.log.replication.factor", "3"),
     ("transaction.state.log.min.isr", "2"),
+    ("transaction.state.log.num.partitions", "1"),
     // The kernel chooses the windows. Kafka's default of 64 KiB allows 1.6 MB/s at 40 ms.
     ("replica.socket.receive.buffer.bytes", "-1"),
     ("socket.send.buffer.bytes", "-1"),
@@ -130,7 +131,7 @@ fn replicated_mb_per_second(cluster: &Cluster, topic: Uuid, time: Duration) -> i
     Ok(bytes? as f64 / 1e6 / began.elapsed().as_secs_f64())
 }
 
-/// A transactional producer that writes to a partition on another node than its coordinator.
+/// A transactional producer. All have the same coordinator, and write to the same other node.
 struct Producer {
     state: TransactionalProducer,
     coordinator: Connection,
@@ -144,7 +145,9 @@ fn connect_producers(cluster: &Cluster, count: i32) -> Vec<Producer> {
         let node = find_coordinator(&mut Connection::open(cluster.node(1)), TRANSACTION, &id);
         let mut coordinator = Connection::open(cluster.node(node));
         let mut partitions = (number..).map(|it| it % PARTITIONS);
-        let partition = partitions.find(|it| leader_of(*it) != node).unwrap();
+        let partition = partitions
+            .find(|it| leader_of(*it) == node % 3 + 1)
+            .unwrap();
         Producer {
             state: TransactionalProducer::init(&mut coordinator, &id, TransactionVersion::V2),
             coordinator,
