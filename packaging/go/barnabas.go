@@ -23,7 +23,7 @@ var openServers sync.Map
 // processName lets an attached cluster refuse to be two clusters of one process.
 var processName = fmt.Sprint(os.Getpid(), "-", rand.Uint64())
 
-// attachedTests has the tests that have their turn on the cluster of BARNABAS_CONTROL_URL.
+// attachedTests has the names of the tests that have their turn on the cluster of BARNABAS_CONTROL_URL.
 var attachedTests sync.Map
 
 // Server is a running cluster. One that this package has started ends with Close, or with this process.
@@ -115,17 +115,20 @@ func (s *Server) Close() {
 	}
 }
 
-// refuseSecondTurn fails a test that would wait for its own turn to end.
+// refuseSecondTurn fails a test that would wait for its own turn to end, or for that of its parent.
 func refuseSecondTurn(t testing.TB) {
 	t.Helper()
 	if os.Getenv("BARNABAS_CONTROL_URL") == "" {
 		return
 	}
-	if _, hasTurn := attachedTests.LoadOrStore(t, true); hasTurn {
-		t.Fatal("this test already uses the attached cluster, and a second one would be the same cluster: " +
-			"run tests that need two clusters without BARNABAS_CONTROL_URL")
+	for name := t.Name(); name != ""; name = name[:max(strings.LastIndex(name, "/"), 0)] {
+		if _, hasTurn := attachedTests.Load(name); hasTurn {
+			t.Fatal(name + " already uses the attached cluster, and a second one would be the same cluster: " +
+				"run tests that need two clusters without BARNABAS_CONTROL_URL")
+		}
 	}
-	t.Cleanup(func() { attachedTests.Delete(t) })
+	attachedTests.Store(t.Name(), true)
+	t.Cleanup(func() { attachedTests.Delete(t.Name()) })
 }
 
 func open(settings Settings, isForOneTest bool) (*Server, error) {

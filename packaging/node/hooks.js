@@ -81,7 +81,7 @@ function holdTurn(cluster, test) {
 
 /**
  * Returns whether the test or its parent has the turn. If so, a lease would wait for itself.
- * @type {(cluster: Barnabas, test?: RunnerTest) => boolean}
+ * @type {(cluster: { controlUrl: string }, test?: RunnerTest) => boolean}
  */
 function hasTurnThroughHooks({ controlUrl }, test = currentTest()) {
   const ids = test?.enclosingIds ?? [undefined];

@@ -1,12 +1,19 @@
 // A Kafka cluster for tests. types.d.ts describes the functions.
 "use strict";
 
+const { AsyncLocalStorage } = require("node:async_hooks");
 const { createCluster, explainFailure } = require("./cluster");
-const { useBarnabas } = require("./hooks");
+const { hasTurnThroughHooks, useBarnabas } = require("./hooks");
 const { launch } = require("./launch");
-const { attach, connect } = require("./remote");
+const { attach, connect, withoutTrailingSlash } = require("./remote");
 const { toArguments } = require("./settings");
 const { supervise } = require("./supervise");
+
+/**
+ * The attached call of `withBarnabas` within which code runs.
+ * @type {AsyncLocalStorage<{ hasEnded: boolean }>}
+ */
+const enclosingCall = new AsyncLocalStorage();
 
 /** @type {typeof import("./types").startBarnabas} */
 async function startBarnabas(settings = {}) {
@@ -25,7 +32,23 @@ async function connectBarnabas(controlUrl) {
 async function withBarnabas(test, { signal, ...settings } = {}) {
   if (typeof test !== "function") throw new TypeError("withBarnabas takes the test first, and then the settings");
   const words = toArguments(settings);
-  return supervise((aborted) => beginWithOwnCluster(words, aborted), test, signal);
+  /** @param {AbortSignal} aborted */
+  const begin = (aborted) => beginWithOwnCluster(words, aborted);
+  const url = process.env.BARNABAS_CONTROL_URL;
+  if (!url) return supervise(begin, test, signal);
+  // Such a call would wait for its own turn to end.
+  if (enclosingCall.getStore()?.hasEnded === false || hasTurnThroughHooks({ controlUrl: withoutTrailingSlash(url) })) {
+    throw new Error(
+      "This test already uses the attached cluster, and a second one would be the same cluster: " +
+        "run tests that need two clusters without BARNABAS_CONTROL_URL.",
+    );
+  }
+  const call = { hasEnded: false };
+  try {
+    return await supervise(begin, (cluster) => enclosingCall.run(call, test, cluster), signal);
+  } finally {
+    call.hasEnded = true;
+  }
 }
 
 /**

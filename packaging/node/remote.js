@@ -68,4 +68,4 @@ function describe(error) {
   return error.message || error.code;
 }
 
-module.exports = { attach, connect };
+module.exports = { attach, connect, withoutTrailingSlash };

@@ -53,6 +53,9 @@ def barnabas(request: pytest.FixtureRequest, barnabas_settings: dict[str, Any]) 
     with BarnabasForOneTest(*arguments, **{**barnabas_settings, **settings}) as cluster:
         request.node.stash[_USE] = _Use(cluster)
         yield cluster
+    # By now the names include those that the test has passed to `getfixturevalue`.
+    if cluster._lease and "shared_barnabas" in request.fixturenames:
+        pytest.fail("with BARNABAS_CONTROL_URL, barnabas and shared_barnabas are the same cluster", pytrace=False)
 
 
 @pytest.fixture(autouse=True)

@@ -116,10 +116,11 @@ const tests = {
     await assert.rejects(startBarnabas({ nodes: 3 }), /BARNABAS_CONTROL_URL .* refuses/);
     const takeTurns = (cluster) => Promise.all([cluster.run(writeAlone), cluster.run(writeAlone)]);
     await withBarnabas(takeTurns, { topics: ["t"] });
+    await withBarnabas(() => assert.rejects(withBarnabas(writeAlone), /would be the same cluster/));
     const cluster = await startBarnabas({ topics: ["t"] });
+    await takeTurns(cluster);
     await assert.rejects(startBarnabas(), /would be the same cluster/);
     await assert.rejects(withBarnabas(writeAlone), /would be the same cluster/);
-    await takeTurns(cluster);
     assert.equal(cluster.log, "");
     assert.ok((await fetch(`${cluster.schemaRegistryUrl}/subjects`)).ok);
     await cluster.close();

@@ -8,7 +8,7 @@
 //!
 //! | a lease begins | deleted |
 //! |---|---|
-//! | during a test, or no test has ended since the last reset | nothing |
+//! | during a test, or nothing has been left since the last reset | nothing |
 //! | in place of a start, and the cluster has no other user | everything |
 //! | otherwise | the records, except those of kept topics |
 //!
@@ -43,7 +43,8 @@ pub(super) struct Use {
     /// Whether a package would have started a new cluster.
     pub(super) is_start: bool,
     pub(super) is_test: bool,
-    /// Whether the tests that use this start take turns. Its first turn also shows that.
+    /// Whether all tests that use this start take turns. A turn says so for the lease within which
+    /// it is taken.
     pub(super) takes_turns: bool,
     /// A name that all starts of one process have in common.
     pub(super) process: Option<String>,
@@ -67,7 +68,7 @@ pub(crate) struct Leases {
 struct State {
     last_id: LeaseId,
     open: BTreeMap<LeaseId, OpenLease>,
-    /// Whether a test, or the only user, has ended since the last reset.
+    /// Whether a test, a user without turns, or the only user has ended since the last reset.
     has_leftovers: bool,
     /// Whether the last reset has deleted only the records.
     has_reset_records: bool,
@@ -162,7 +163,7 @@ impl Leases {
             return Err(SecondCluster);
         }
         if let Some(enclosing) = new.within.and_then(|id| state.open.get_mut(&id)) {
-            enclosing.of.takes_turns = true;
+            enclosing.of.takes_turns |= new.takes_turns;
         }
         let preparation = self.prepare(&state, &new);
         let (sender, ended) = oneshot::channel();
@@ -193,7 +194,8 @@ impl Leases {
         let Some(ended) = state.open.remove(&id) else {
             return false;
         };
-        state.has_leftovers |= ended.of.is_test || !self.has_users(&state);
+        state.has_leftovers |=
+            ended.of.is_test || ended.of.is_always_in_use() || !self.has_users(&state);
         state.ended_tests += u64::from(ended.of.is_test);
         true
     }
@@ -362,6 +364,13 @@ mod tests {
         }
     }
 
+    fn shared_start() -> Use {
+        Use {
+            takes_turns: true,
+            ..start(Reset::All)
+        }
+    }
+
     fn test_with_own_cluster() -> Use {
         Use {
             is_start: true,
@@ -409,7 +418,7 @@ mod tests {
     #[test]
     fn what_a_second_application_writes_as_it_starts_reaches_its_first_test() {
         let leases = container(TestSettings::default());
-        let first = begin(&leases, start(Reset::All), Reset::None);
+        let first = begin(&leases, shared_start(), Reset::None);
         begin(&leases, test(), Reset::None);
         let _second = begin(&leases, start(Reset::All), Reset::Records);
         drop(first);
@@ -496,12 +505,9 @@ mod tests {
     fn a_process_gets_no_second_cluster_beside_one_that_takes_no_turns() {
         let leases = container(TestSettings::default());
         let is_refused = |new| leases.open(new, None).is_err();
-        let cached = Use {
-            takes_turns: true,
-            ..in_process("suite", start(Reset::All))
-        };
-        let cached = begin(&leases, cached, Reset::None);
+        let cached = begin(&leases, in_process("suite", shared_start()), Reset::None);
         let source = begin(&leases, in_process("suite", start(Reset::All)), Reset::None);
+        begin(&leases, test_within(&source), Reset::None);
         assert!(is_refused(in_process("suite", start(Reset::None))));
         assert!(is_refused(in_process("suite", test_with_own_cluster())));
         assert!(is_refused(test_within(&cached)));
@@ -515,7 +521,11 @@ mod tests {
         let leases = container(TestSettings::default());
         let another = || in_process("suite", start(Reset::All));
         let shared = begin(&leases, another(), Reset::None);
-        let running = begin(&leases, test_within(&shared), Reset::None);
+        let of_a_class = Use {
+            takes_turns: true,
+            ..test_within(&shared)
+        };
+        let running = begin(&leases, of_a_class, Reset::None);
         assert!(leases.open(another(), None).is_err());
         drop(running);
         let own = in_process("suite", test_with_own_cluster());
@@ -523,6 +533,14 @@ mod tests {
         assert!(leases.open(another(), None).is_err());
         drop(running);
         begin(&leases, another(), Reset::Records);
+    }
+
+    #[test]
+    fn what_a_user_without_turns_has_written_reaches_no_later_test() {
+        let leases = container(TestSettings::default());
+        let _shared = begin(&leases, shared_start(), Reset::None);
+        begin(&leases, start(Reset::All), Reset::None);
+        begin(&leases, test_with_own_cluster(), Reset::Records);
     }
 
     #[test]

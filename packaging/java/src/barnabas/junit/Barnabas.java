@@ -68,7 +68,11 @@ public final class Barnabas implements AutoCloseable {
      * {@link Reset#NONE} it does neither. The next test waits until the returned turn has ended.
      */
     public TestTurn beginTest() {
-        Lease turn = Lease.acquire(api, Lease.Kind.TEST, List.of(), lease);
+        return beginTest(Lease.Kind.TEST);
+    }
+
+    TestTurn beginTest(Lease.Kind kind) {
+        Lease turn = Lease.acquire(api, kind, List.of(), lease);
         return new TestTurn(this, log().length(), turn);
     }
 

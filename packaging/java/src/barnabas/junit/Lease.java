@@ -21,6 +21,8 @@ final class Lease {
         SHARED_START,
         /** One test's turn, for which it may have to wait without a limit. */
         TEST,
+        /** The same in a class whose tests all take turns, so that its cluster is not in use after them. */
+        TEST_OF_CLASS,
         /** Takes the place of a test's own cluster. */
         START_AND_TEST,
     }
@@ -49,9 +51,9 @@ final class Lease {
 
     /** The enclosing lease is that with which the caller has attached, or null. */
     static Lease acquire(ControlApi api, Kind kind, List<String> arguments, Lease enclosing) {
-        boolean isStart = kind != Kind.TEST;
-        boolean isTest = kind == Kind.TEST || kind == Kind.START_AND_TEST;
-        boolean takesTurns = kind == Kind.SHARED_START;
+        boolean isStart = kind != Kind.TEST && kind != Kind.TEST_OF_CLASS;
+        boolean isTest = kind != Kind.START && kind != Kind.SHARED_START;
+        boolean takesTurns = kind == Kind.SHARED_START || kind == Kind.TEST_OF_CLASS;
         String process = isStart ? PROCESS : null;
         String[] words = arguments.toArray(String[]::new);
         Long within = enclosing == null ? null : Long.valueOf(enclosing.id);
