@@ -140,17 +140,14 @@ fn for_each_log(
     step: fn(&mut Log) -> Result<(), Fault>,
 ) -> Result<(), Fault> {
     let first_fault = Mutex::new(None);
-    tasks::for_each_on_threads(
-        logs,
-        || CLOSING_THREADS_MAX,
-        |log| {
-            if first_fault.lock().is_none()
-                && let Err(fault) = step(&mut log.lock())
-            {
-                first_fault.lock().get_or_insert(fault);
-            }
-        },
-    );
+    // A log waits for several syncs, so even a few logs are worth a thread each.
+    tasks::map_on_threads(logs.to_vec(), CLOSING_THREADS_MAX, |log| {
+        if first_fault.lock().is_none()
+            && let Err(fault) = step(&mut log.lock())
+        {
+            first_fault.lock().get_or_insert(fault);
+        }
+    });
     first_fault.into_inner().map_or(Ok(()), Err)
 }
 
