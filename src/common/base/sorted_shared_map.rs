@@ -176,6 +176,7 @@ mod tests {
         (0..10_000).for_each(|key| map.insert(key, value.clone()));
         let mut clone = map.clone();
         clone.remove(&5000);
+        assert!(map.contains_key(&5000));
         assert!(Arc::strong_count(&value) <= 10_000 + RUN_ENTRIES_MAX);
     }
 }
