@@ -35,7 +35,8 @@ abstract class TurnCallbacks
     public void beforeEach(ExtensionContext test) {
         // A test whose constructor got a cluster for that test alone has its turn already.
         if (store(test).get(TestTurn.class) == null) {
-            sharedCluster(test).ifPresent(it -> store(test).put(TestTurn.class, it.beginTest(Lease.Kind.TEST_OF_CLASS)));
+            sharedCluster(test)
+                .ifPresent(it -> store(test).put(TestTurn.class, it.beginTest(Lease.Kind.TEST_OF_CLASS)));
         }
     }
 

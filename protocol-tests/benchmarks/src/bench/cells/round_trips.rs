@@ -27,8 +27,16 @@ pub(super) const ZONES: Cell = Cell {
     title: "three nodes with round trips of 2 ms, three replicas, `acks=all`",
     figures: &[
         Figure::new("mb_per_s", "replicated", "MB/s"),
-        Figure::new("few_per_s", "transactions of 12 producers", "1/s"),
-        Figure::new("many_per_s", "transactions of 300 producers", "1/s"),
+        Figure::new(
+            "few_per_s",
+            "transactions of 12 producers",
+            "transactions/s",
+        ),
+        Figure::new(
+            "many_per_s",
+            "transactions of 300 producers",
+            "transactions/s",
+        ),
     ],
     life: ProcessLifetime::PerSample,
     uses_other_processes: true,
