@@ -109,8 +109,8 @@ stopWaitSeconds: 120
 # Kubernetes before 1.34 ignore it, so clients can stall there for as long as those caches last.
 minReadySeconds: 30
 
-# Most of this memory is for the page cache. Without a CPU limit, a node gets two worker threads for each requested core,
-# and at least four. node.worker.threads in `config` overrides that.
+# Most of this memory is for the page cache. Without a CPU limit, a node gets two worker threads for each requested
+# core, and at least four. node.worker.threads in `config` overrides that.
 resources:
   requests: { cpu: 250m, memory: 1Gi }
 

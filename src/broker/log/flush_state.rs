@@ -227,6 +227,8 @@ impl FlushState {
         dir: &Path,
         cache: &Arc<FileCache>,
     ) -> Result<Flush, Fault> {
+        // The flush after a roll includes the new segment too. A recovery point at its base offset
+        // would make a recovery read the whole segment before it.
         let dirty = log_end > self.recovery_point && active.size() > 0;
         // Closing a segment or writing a snapshot creates files. The files of the first segment
         // were synced when the log was created.

@@ -41,7 +41,7 @@ console.listener.name: {{ $client }}
 {{- end }}
 {{- end }}
 
-{{/* Without a CPU limit, a pod sees all cores of its host. It gets twice the cores that it requests, and at least four. */}}
+{{/* Without a CPU limit, a pod sees all cores of its host. It gets two workers for each requested core. */}}
 {{- define "barnabas.workers" -}}
 {{- $resources := .Values.resources | default dict }}
 {{- if ($resources.limits | default dict).cpu }}
