@@ -478,7 +478,7 @@ mod tests {
     #[test]
     fn a_start_that_gets_no_new_cluster_gets_a_warning() {
         let leases = container(TestSettings::default());
-        let warning_of_a_start = || leases.open(start(Reset::All), None).unwrap().1.warning;
+        let warning_of_a_start = || leases.open(shared_start(), None).unwrap().1.warning;
         let _application = begin(&leases, start(Reset::All), Reset::None);
         assert_eq!(warning_of_a_start(), None);
         let running = begin(&leases, test(), Reset::None);
