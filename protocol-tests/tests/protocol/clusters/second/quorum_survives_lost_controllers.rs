@@ -193,6 +193,8 @@ fn an_upgrade_of_kraft_version_needs_all_voters_and_records_their_directories() 
 #[test]
 fn four_voters_elect_a_leader_after_half_of_them_were_frozen() {
     let mut cluster = Cluster::start(&[BOTH; 4], &[SHORT_SESSION]);
+    // The last voter of a new cluster is passive for a moment, and would log another warning.
+    wait_until_voters_agree(&cluster);
     let leader = cluster.active_controller();
     let half = [leader, leader % 4 + 1];
     half.iter().for_each(|id| cluster.freeze(*id));
