@@ -351,6 +351,7 @@ async fn join_quorum(
         settings::quorum_settings(&options, &tls, &sasl, opened, &plan).with_endpoints(endpoints);
     let connector = settings.connector.clone();
     let quorum = Quorum::start(settings, Disk, &tasks, None).await?;
+    tls.set_node_hosts(&settings::node_hosts(&quorum));
     view.quorum.set(quorum.clone());
     view.workers.set(workers.clone());
     let request_stats = options

@@ -9,13 +9,14 @@ use super::dirs::OpenedDirectories;
 use super::option_rules::OptionRules;
 use super::parts::NodeParts;
 use super::preflight::StartPlan;
-use barnabas_authentication::tls::TlsListeners;
 use barnabas_authentication::tls::outgoing::OutgoingTls;
+use barnabas_authentication::tls::{NodeHosts, TlsListeners};
 use barnabas_base::NodeId;
 use barnabas_client::{HostAndPort, NodeConnector, TlsSource};
 use barnabas_config::options::Options;
 use barnabas_config::{BrokerConfig, SecurityProtocol};
 use barnabas_os::{memory, random};
+use barnabas_quorum::QuorumView;
 use barnabas_security::token;
 
 /// The settings of the quorum.
@@ -173,4 +174,17 @@ pub(super) fn controller_settings(
 /// A duration from an option in milliseconds; negative values become zero.
 pub(super) fn duration_from_ms(ms: i64) -> Duration {
     Duration::from_millis(u64::try_from(ms).unwrap_or(0))
+}
+
+/// The hosts of all listeners that brokers and controllers have registered.
+pub(super) fn node_hosts(quorum: &QuorumView) -> NodeHosts {
+    let metadata = quorum.image();
+    Arc::new(move || {
+        let image = metadata.borrow().image.clone();
+        let brokers = image.brokers.sorted().into_iter();
+        let controllers = image.controllers.sorted().into_iter();
+        let endpoints = brokers.flat_map(|it| &it.endpoints);
+        let endpoints = endpoints.chain(controllers.flat_map(|it| &it.endpoints));
+        endpoints.map(|it| it.host.clone()).collect()
+    })
 }

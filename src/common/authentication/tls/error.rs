@@ -100,6 +100,24 @@ pub enum TlsError {
 }
 
 impl TlsError {
+    /// The way out of a refused renewal, where Kafka's text does not name it; otherwise empty.
+    pub(super) fn remedy(&self) -> &'static str {
+        let Self::Incompatible(difference) = self else {
+            return "";
+        };
+        match difference {
+            IncompatibleStore::Name(_) => {
+                "; keep the name, or restart with ssl.allow.dn.changes=true"
+            }
+            IncompatibleStore::AlternativeNames(_) => {
+                "; keep all names, or restart with ssl.allow.san.changes=true"
+            }
+            IncompatibleStore::NewTrustStore
+            | IncompatibleStore::NoKeyStore
+            | IncompatibleStore::Count { .. } => "",
+        }
+    }
+
     /// The error as Kafka returns it for a change of options: its text begins with the name of a
     /// Java class.
     pub fn to_config_error(&self) -> ConfigError {

@@ -62,7 +62,7 @@ const RULES: &str = r"RULE:^CN=([\w-.]+),O=Test$/$1/L,RULE:^CN=(?<name>.*?),.*$/
 
 #[test]
 fn fuzz_chains_of_clients() {
-    let verifier = ClientVerifier::new(trust(certificates("root pinned")), true);
+    let verifier = ClientVerifier::new(trust(certificates("root pinned")), &[], true);
     let rules = MappingRules::parse(RULES).unwrap();
     let chain = |names: &str| -> Vec<_> {
         let all = certificates(names);

@@ -70,6 +70,12 @@ impl Keys {
         }
     }
 
+    pub(super) fn has_expired(&self) -> bool {
+        let now = clock::wall_ms() / 1000;
+        let mut own = self.keys.iter().filter_map(|(_, key)| key.cert.first());
+        own.any(|it| Certificate::parse(it).is_ok_and(|it| now > it.not_after))
+    }
+
     /// The keys that can make one of these signatures.
     fn signing(&self, schemes: &[SignatureScheme]) -> impl Iterator<Item = &Arc<CertifiedKey>> {
         let keys = self.keys.iter().map(|(_, key)| key);

@@ -5,6 +5,7 @@
 //! would admit clients which the new ones refuse: the listener is then *closed*, and every
 //! handshake fails. Connections keep the settings that they started with.
 
+use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
@@ -13,10 +14,12 @@ use rustls::pki_types::CertificateDer;
 use rustls::server::ResolvesServerCertUsingSni;
 
 use super::certificate::Certificate;
-use super::error::TlsError;
+use super::error::{StoreRole, TlsError};
 use super::expiry::CertificateExpiry;
+use super::former_trust::NodeHosts;
 use super::mapping::{MappingRules, NoMatchingRule};
 use super::name::format_name;
+use super::outgoing::SharedReloader;
 use super::rehearsal::{self, Failure};
 use super::reload::{Reloader, Users};
 use super::settings::Settings;
@@ -221,7 +224,7 @@ impl ListenerTls {
             let _ = settings.load_trust();
         }
         *self.server_config.write() = Arc::new(settings.server_config()?);
-        *reloader = Reloader::new(&self.listener, reloader.users, settings);
+        reloader.replace(settings);
         Ok(())
     }
 
@@ -254,6 +257,8 @@ impl ListenerTls {
 #[derive(Clone, Default)]
 pub struct TlsListeners {
     listeners: Arc<RwLock<Vec<Arc<ListenerTls>>>>,
+    /// The stores for connections to listeners that this node does not have, by their names.
+    outgoing: Arc<Mutex<BTreeMap<String, SharedReloader>>>,
     /// Set once a task watches the files.
     is_watched: Arc<OnceLock<()>>,
 }
@@ -294,6 +299,24 @@ impl TlsListeners {
     /// A copy of the list, so that its lock is free while stores are read.
     fn all(&self) -> impl Iterator<Item = Arc<ListenerTls>> {
         self.listeners.read().clone().into_iter()
+    }
+
+    /// The stores that all connections share to a listener which this node does not have.
+    pub(super) fn outgoing(&self, listener: &str) -> SharedReloader {
+        let mut outgoing = self.outgoing.lock();
+        outgoing.entry(listener.to_uppercase()).or_default().clone()
+    }
+
+    /// A copy of these stores, so that the lock of their list is free while they are read.
+    fn all_outgoing(&self) -> impl Iterator<Item = (String, SharedReloader)> {
+        self.outgoing.lock().clone().into_iter()
+    }
+
+    /// Sets how the listeners recognize the certificates of nodes while the authority changes.
+    pub fn set_node_hosts(&self, hosts: &NodeHosts) {
+        for tls in self.all() {
+            tls.loaded.lock().reloader.node_hosts = Some(hosts.clone());
+        }
     }
 
     /// Checks that the listeners between nodes accept their own certificates. The error names the
@@ -348,6 +371,23 @@ impl TlsListeners {
         })
     }
 
+    /// Each listener and store, and whether its last change is refused. This may wait for a store
+    /// that is being read.
+    pub fn refusals(&self) -> Vec<(String, StoreRole, bool)> {
+        let mut all = Vec::new();
+        let mut add = |listener: &str, reloader: &Reloader| {
+            let refusals = reloader.refusals();
+            all.extend(refusals.map(|(role, is_refused)| (listener.to_owned(), role, is_refused)));
+        };
+        for tls in self.all() {
+            add(&tls.listener, &tls.loaded.lock().reloader);
+        }
+        for (listener, reloader) in self.all_outgoing() {
+            reloader.lock().iter().for_each(|it| add(&listener, it));
+        }
+        all
+    }
+
     /// Checks whether all listeners could use new options. This waits for the disk.
     pub fn check(&self, config: &BrokerConfig) -> Result<(), TlsError> {
         let own = config
@@ -377,9 +417,19 @@ impl TlsListeners {
         }
     }
 
-    /// Reads files again when they change. Without listeners that use TLS, no task starts.
+    fn reload_changed_files(&self) {
+        self.all().for_each(|tls| tls.reload_changed_files());
+        // A change of the authority is timed from when it is noticed, so that cannot wait for the
+        // next connection.
+        for (_, reloader) in self.all_outgoing() {
+            reloader.lock().as_mut().map(Reloader::refresh);
+        }
+    }
+
+    /// Reads files again when they change. If the node does not use TLS, no task starts.
     pub fn watch_files(&self, tasks: &Tasks) {
-        if self.is_empty() || self.is_watched.set(()).is_err() {
+        let uses_tls = !self.is_empty() || !self.outgoing.lock().is_empty();
+        if !uses_tls || self.is_watched.set(()).is_err() {
             return;
         }
         let listeners = self.clone();
@@ -392,7 +442,7 @@ impl TlsListeners {
                     () = clock::sleep(FILE_CHECK_INTERVAL) => {}
                 }
                 let listeners = listeners.clone();
-                let reload = move || listeners.all().for_each(|tls| tls.reload_changed_files());
+                let reload = move || listeners.reload_changed_files();
                 // A panic is logged by its thread, and the previous settings stay.
                 let _ = tasks::spawn_blocking(reload).await;
             }

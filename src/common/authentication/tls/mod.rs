@@ -4,6 +4,7 @@
 //! - [`listener`]: the settings of a listener, which can change while the node runs
 //! - [`outgoing`]: the settings for connections to other nodes
 //! - [`reload`]: replaces their stores while the node runs
+//! - [`former_trust`]: admits other nodes while the authority changes
 //! - [`rehearsal`]: a handshake in memory, which shows whether nodes could connect
 //! - [`settings`]: turns options into the configuration of rustls
 //! - [`keys`]: which key a handshake uses
@@ -36,6 +37,7 @@ mod distrust;
 pub(crate) mod error;
 pub(crate) mod expiry;
 pub mod failure;
+mod former_trust;
 mod host;
 mod identity;
 mod jks;
@@ -62,6 +64,7 @@ mod verify;
 use std::sync::Arc;
 
 pub use self::error::TlsError;
+pub use self::former_trust::NodeHosts;
 pub use self::listener::{ListenerTls, TlsListeners};
 use self::settings::Settings;
 use barnabas_config::BrokerConfig;

@@ -11,6 +11,7 @@ use crate::tls::contents::KeyStore;
 use crate::tls::failure::{self, Peer};
 use crate::tls::keys::Keys;
 use crate::tls::outgoing::OutgoingTls;
+use crate::tls::reload::STAGE_TIME;
 use crate::tls::{client_config, local_client_config, testdata};
 use barnabas_config::options::Options;
 use barnabas_os::testkit::TempDir;
@@ -105,6 +106,23 @@ impl Node {
         let (_, server) = handshake(client, &listener)?;
         let principal = listener.principal(server.peer_certificates()).unwrap();
         Ok(principal.to_string())
+    }
+
+    /// Checks the files before and after this time.
+    async fn pass(&self, time: Duration) {
+        self.listeners.reload_changed_files();
+        tokio::time::advance(time).await;
+        self.listeners.reload_changed_files();
+    }
+
+    fn get_new_authority(&self) {
+        self.write("keys", "other-node");
+        self.write("trust", "other-root");
+    }
+
+    fn has_refused_store(&self) -> bool {
+        let mut refusals = self.listeners.refusals().into_iter();
+        refusals.any(|(_, _, is_refused)| is_refused)
     }
 
     /// Whether INTERNAL presents this certificate, after the files were checked for changes.
@@ -208,8 +226,8 @@ fn changes_are_free_without_other_nodes_and_for_nodes_that_differ() {
     assert_eq!(different.check_change("truststore", "rsa-root"), Ok(()));
 }
 
-#[test]
-fn a_refused_file_is_used_on_neither_side_until_its_authority_is_trusted() {
+#[tokio::test(start_paused = true)]
+async fn a_refused_file_is_used_on_neither_side_until_its_authority_is_trusted() {
     let node = Node::start_in_cluster("node", "root");
     let unchanged = Node::start_in_cluster("node", "root");
     // This node has no listener REMOTE, as a broker has none for controllers.
@@ -222,12 +240,72 @@ fn a_refused_file_is_used_on_neither_side_until_its_authority_is_trusted() {
         unchanged.accept(outgoing.client_config().unwrap()).unwrap();
     }
 
+    assert!(node.has_refused_store());
+
     node.write("trust", "root other-root");
+    node.pass(STAGE_TIME).await;
     assert!(node.presents("other-node"));
+    assert!(!node.has_refused_store());
     let finished = Node::start_in_cluster("other-node", "other-root");
     for outgoing in &outgoing {
         finished.accept(outgoing.client_config().unwrap()).unwrap();
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn nodes_that_get_a_new_authority_two_minutes_apart_always_connect() {
+    let nodes = [(); 2].map(|()| Node::start_in_cluster("node", "root"));
+    let outgoing = |node: &Node| ["INTERNAL", "REMOTE"].map(|it| node.outgoing(it));
+    let outgoing = nodes.each_ref().map(outgoing);
+    for seconds in (0..500).step_by(10) {
+        match seconds {
+            10 => nodes[0].get_new_authority(),
+            140 => nodes[1].get_new_authority(),
+            _ => {}
+        }
+        nodes
+            .iter()
+            .for_each(|it| it.listeners.reload_changed_files());
+        for (clients, server) in outgoing.iter().zip(nodes.iter().rev()) {
+            for client in clients {
+                let accepted = server.accept(client.client_config().unwrap());
+                assert!(accepted.is_ok(), "after {seconds} s: {accepted:?}");
+            }
+            assert!(!server.has_refused_store());
+        }
+        tokio::time::advance(Duration::from_secs(10)).await;
+    }
+    let restarted = Node::start_in_cluster("other-node", "other-root");
+    for node in &nodes {
+        let of_restarted = restarted.outgoing("INTERNAL").client_config();
+        node.accept(of_restarted.unwrap()).unwrap();
+        node.accept(client("node", "other-root")).unwrap_err();
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_replaced_authority_admits_nodes_but_no_clients() {
+    let node = Node::start_in_cluster("node", "root");
+    let application = client("leaf mid", "root");
+    node.accept(application.clone()).unwrap();
+    node.get_new_authority();
+    assert!(node.presents("node"));
+    node.accept(application).unwrap_err();
+    node.accept(client("node", "root")).unwrap();
+    node.accept(client("other-node", "root")).unwrap();
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_former_authority_stays_while_the_node_needs_it() {
+    let node = Node::start_in_cluster("node", "root");
+    node.get_new_authority();
+    node.pass(STAGE_TIME / 2).await;
+    node.write("keys", "leaf mid");
+    node.pass(STAGE_TIME).await;
+    node.pass(STAGE_TIME).await;
+    assert!(node.has_refused_store());
+    let own = node.outgoing("INTERNAL").client_config().unwrap();
+    node.accept(own).unwrap();
 }
 
 #[test]

@@ -13,40 +13,49 @@ use super::settings::Settings;
 use barnabas_config::options::Options;
 use barnabas_config::tls::TlsOptions;
 
+/// Stores that are loaded by the first connection that needs them.
+pub(super) type SharedReloader = Arc<Mutex<Option<Reloader>>>;
+
 pub struct OutgoingTls {
     options: Arc<Options>,
     listener: String,
-    /// The listener of that name, if this node has one. Connections then use its stores, so that a
-    /// store which it has refused is not used either.
-    own_listener: Option<Arc<ListenerTls>>,
-    /// The stores for these connections if this node has no such listener. They are loaded by the
-    /// first connection.
-    reloader: Mutex<Option<Reloader>>,
+    stores: Stores,
+}
+
+enum Stores {
+    /// This node has a listener of that name. Connections use its stores, so that a store which it
+    /// has refused is not used either.
+    OfListener(Arc<ListenerTls>),
+    Separate(SharedReloader),
 }
 
 impl OutgoingTls {
     /// Reads nothing yet, since a single node never connects to another.
     pub fn new(options: Arc<Options>, listeners: &TlsListeners, listener: &str) -> Self {
+        let stores = match listeners.get(&listener.to_uppercase()) {
+            Some(own) => Stores::OfListener(own),
+            None => Stores::Separate(listeners.outgoing(listener)),
+        };
         Self {
             options,
             listener: listener.to_owned(),
-            own_listener: listeners.get(&listener.to_uppercase()),
-            reloader: Mutex::default(),
+            stores,
         }
     }
 
     /// The settings for a new connection. This reads changed stores, which waits for the disk.
     pub fn client_config(&self) -> Result<Arc<ClientConfig>, TlsError> {
-        if let Some(listener) = &self.own_listener {
-            return listener.client_config();
-        }
+        let shared = match &self.stores {
+            Stores::OfListener(listener) => return listener.client_config(),
+            Stores::Separate(shared) => shared,
+        };
         let options = TlsOptions::of_listener(&self.options.current().config, &self.listener)?;
         let load = || {
             let mut settings = Settings::load(options.clone())?;
             settings.load_trust()?;
             Ok::<_, TlsError>(Reloader::new(&self.listener, Users::Outgoing, settings))
         };
-        let mut current = self.reloader.lock();
+        let mut current = shared.lock();
         let reloader = match current.take() {
             None => load()?,
             // The first connection is made before the options that were set at run time are known.

@@ -13,6 +13,7 @@ use rustls::{
 
 use super::error::{StoreRole, TlsError};
 use super::expiry::{self, CertificateExpiry};
+use super::former_trust::FormerTrust;
 use super::identity::Identity;
 use super::keys::Keys;
 use super::source;
@@ -32,6 +33,8 @@ pub(super) struct Settings {
     keys: Option<Arc<Keys>>,
     /// `None` until it is needed: a listener that asks for no certificates may never use it.
     trust: Option<Arc<Trust>>,
+    /// Empty except while the authority changes.
+    former_trust: Vec<Arc<FormerTrust>>,
     /// The versions of the two files when they were read, by which changes are detected.
     key_file: Option<FileVersion>,
     trust_file: Option<FileVersion>,
@@ -46,6 +49,7 @@ impl Settings {
             options: options.clone(),
             keys: None,
             trust: None,
+            former_trust: Vec::new(),
             key_file: None,
             trust_file: None,
         };
@@ -116,6 +120,20 @@ impl Settings {
         Ok(())
     }
 
+    /// Lets the trust store of `old` go on admitting nodes, until [`Self::forget_former_trust`].
+    pub(super) fn keep_trust_of(&mut self, old: &Self, node_hosts: Vec<String>) {
+        let former = old.trust.clone().map(|trust| FormerTrust {
+            trust,
+            own: old.own_certificates(),
+            node_hosts,
+        });
+        self.former_trust.extend(former.map(Arc::new));
+    }
+
+    pub(super) fn forget_former_trust(&mut self) {
+        self.former_trust.clear();
+    }
+
     fn trust_in(&self, trusted: Vec<CertificateDer<'static>>) -> Result<Arc<Trust>, TlsError> {
         let trust = Trust::new(trusted, self.provider.signature_verification_algorithms);
         trust.map(Arc::new).ok_or(TlsError::NoTrust)
@@ -164,6 +182,11 @@ impl Settings {
         }
     }
 
+    /// Whether one of the own certificates has expired.
+    pub(super) fn has_expired(&self) -> bool {
+        self.keys.as_ref().is_some_and(|keys| keys.has_expired())
+    }
+
     /// The settings of a listener.
     pub(super) fn server_config(&self) -> Result<ServerConfig, TlsError> {
         let keys = self.keys.clone().ok_or(TlsError::NoKeyStore)?;
@@ -174,7 +197,8 @@ impl Settings {
             ClientAuth::Requested | ClientAuth::Required => {
                 let trust = self.trust.clone().ok_or(TlsError::NoTrust)?;
                 let is_required = self.options.client_auth == ClientAuth::Required;
-                builder.with_client_cert_verifier(Arc::new(ClientVerifier::new(trust, is_required)))
+                let verifier = ClientVerifier::new(trust, &self.former_trust, is_required);
+                builder.with_client_cert_verifier(Arc::new(verifier))
             }
         };
         let mut config = builder.with_cert_resolver(keys);
@@ -190,6 +214,7 @@ impl Settings {
     pub(super) fn client_config(&self) -> Result<ClientConfig, TlsError> {
         let verifier = ServerVerifier {
             trust: self.trust.clone().ok_or(TlsError::NoTrust)?,
+            former: self.former_trust.clone(),
             checks_host_name: self.options.checks_host_name,
         };
         let builder = ClientConfig::builder_with_provider(self.provider.clone());

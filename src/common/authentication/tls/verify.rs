@@ -10,6 +10,7 @@ use rustls::{DigitallySignedStruct, DistinguishedName, Error, SignatureScheme};
 
 use super::certificate::Certificate;
 use super::distrust::Distrust;
+use super::former_trust::FormerTrust;
 use super::host;
 use super::restate::{Place, Restated};
 use super::trust::{Chain, Purpose, Trust};
@@ -60,15 +61,17 @@ macro_rules! signature_methods {
 #[derive(Debug)]
 pub(super) struct ClientVerifier {
     trust: Arc<Trust>,
+    former: Vec<Arc<FormerTrust>>,
     requested_names: Vec<DistinguishedName>,
     is_required: bool,
 }
 
 impl ClientVerifier {
-    pub(super) fn new(trust: Arc<Trust>, is_required: bool) -> Self {
+    pub(super) fn new(trust: Arc<Trust>, former: &[Arc<FormerTrust>], is_required: bool) -> Self {
         // Java clients offer a self-signed certificate only if its name is in the request. Without
         // any names they offer every certificate, so the request has all names or none.
         let mut names = trust.subjects();
+        names.extend(former.iter().flat_map(|it| it.trust.subjects()));
         // Each name is preceded by a length of two bytes.
         if names.iter().map(|name| 2 + name.len()).sum::<usize>() > REQUESTED_NAMES_MAX_BYTES {
             names.clear();
@@ -76,6 +79,7 @@ impl ClientVerifier {
         Self {
             requested_names: names.into_iter().map(|it| it.to_vec().into()).collect(),
             trust,
+            former: former.to_vec(),
             is_required,
         }
     }
@@ -100,8 +104,10 @@ impl ClientCertVerifier for ClientVerifier {
             peer,
             intermediates,
         };
-        self.trust.verify(chain, Purpose::Client, now)?;
-        Ok(ClientCertVerified::assertion())
+        match self.trust.verify(chain, Purpose::Client, now) {
+            Err(why) if !self.former.iter().any(|it| it.admits(chain, now)) => Err(why.into()),
+            Ok(_) | Err(_) => Ok(ClientCertVerified::assertion()),
+        }
     }
 
     signature_methods!();
@@ -111,6 +117,7 @@ impl ClientCertVerifier for ClientVerifier {
 #[derive(Debug)]
 pub(super) struct ServerVerifier {
     pub(super) trust: Arc<Trust>,
+    pub(super) former: Vec<Arc<FormerTrust>>,
     pub(super) checks_host_name: bool,
 }
 
@@ -130,7 +137,11 @@ impl ServerCertVerifier for ServerVerifier {
         let purpose = Purpose::Server {
             is_compared_with_host: self.checks_host_name && matches!(host, ServerName::DnsName(_)),
         };
-        let named = self.trust.verify(chain, purpose, now)?;
+        let named = self.trust.verify(chain, purpose, now).or_else(|why| {
+            let mut former = self.former.iter();
+            let accepted = former.find_map(|it| it.trust.verify(chain, purpose, now).ok());
+            accepted.ok_or(why)
+        })?;
         if self.checks_host_name {
             host::check(&named, host)?;
         }

@@ -18,7 +18,7 @@ pub(super) fn trust(trusted: Vec<CertificateDer<'static>>) -> Arc<Trust> {
 
 fn client(chain: &str, trusted: &str) -> Result<(), String> {
     let chain = certificates(chain);
-    let verifier = ClientVerifier::new(trust(certificates(trusted)), true);
+    let verifier = ClientVerifier::new(trust(certificates(trusted)), &[], true);
     let verified = verifier.verify_client_cert(&chain[0], &chain[1..], NOW);
     verified.map(drop).map_err(|it| describe(&it, Peer::Client))
 }
@@ -26,6 +26,7 @@ fn client(chain: &str, trusted: &str) -> Result<(), String> {
 fn server(chain: &str, trusted: &str, host: &str) -> Result<(), String> {
     let chain = certificates(chain);
     let verifier = ServerVerifier {
+        former: Vec::new(),
         trust: trust(certificates(trusted)),
         checks_host_name: true,
     };
@@ -126,7 +127,7 @@ fn a_path_chooses_among_two_intermediates_of_one_name_and_no_more() {
     let mut third = chain[2].to_vec();
     third[20] ^= 1;
     chain[2] = third.into();
-    let verifier = ClientVerifier::new(trust(certificates("root")), true);
+    let verifier = ClientVerifier::new(trust(certificates("root")), &[], true);
     let verified = verifier.verify_client_cert(&chain[0], &chain[1..], NOW);
     verified.unwrap_err();
 }

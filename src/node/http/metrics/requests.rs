@@ -114,6 +114,15 @@ pub(super) fn collect_certificates(out: &mut Exposition, tls: &TlsListeners) {
             out.add(Metric::CertificateExpiry, &labels.each_ref(), it.expires_at);
         }
     }
+    for (listener, store, is_refused) in tls.refusals() {
+        let store = store.to_string();
+        let labels = [listener.as_str(), &store].map(LabelValue::from);
+        out.add(
+            Metric::StoreRefused,
+            &labels.each_ref(),
+            i64::from(is_refused),
+        );
+    }
 }
 
 pub(super) fn collect_threads(

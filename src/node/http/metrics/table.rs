@@ -139,6 +139,9 @@ metrics! {
         /// End of the validity of a certificate in the keystore or the truststore of a listener, in
         /// seconds since 1970; at most the 20 earliest of each store.
         CertificateExpiry: Gauge "barnabas_certificate_expiry_timestamp_seconds" [listener, store, subject];
+        /// 1 while a changed keystore or truststore is refused and the previous one is in use, and
+        /// otherwise 0.
+        StoreRefused: Gauge "barnabas_certificate_store_refused" [listener, store];
         /// Keys with which a listener verifies OAuth tokens.
         TokenKeys: Gauge "barnabas_oauth_keys" [listener];
         /// Time since they were last read; absent before the first success.
