@@ -514,6 +514,9 @@ async fn connect(
         return Ok((Box::new(stream), Box::new([([0; 4], 0).into(); 2])));
     }
     let stream = net::connect(host, port).await?;
+    if let Some(limit) = security.silence_max {
+        stream.end_after_silence(limit)?;
+    }
     let ends = Box::new([stream.local_addr()?, stream.peer_addr()?]);
     let Some(config) = &security.tls else {
         // With a buffer, one read returns both the size and the body of a small response.

@@ -13,6 +13,10 @@ use super::security::Security;
 use barnabas_authentication::sasl::login::Login;
 use barnabas_os::tasks;
 
+/// If a machine gets another address, no packet ends its connections, and their requests would wait
+/// 30 s for a response. After this time the kernel ends them, and new ones look up the name again.
+const SILENCE_MAX: Duration = Duration::from_secs(10);
+
 /// Returns the TLS settings for a new connection. It may wait for the disk.
 pub type TlsSource = Arc<dyn Fn() -> io::Result<Arc<ClientConfig>> + Send + Sync>;
 
@@ -64,6 +68,7 @@ impl NodeConnector {
             tls,
             login,
             relay: None,
+            silence_max: Some(SILENCE_MAX),
         };
         // The state of a TLS handshake would enlarge the future of every caller.
         let opening = Connection::open((host, port), &security, client_id, timeout);

@@ -13,6 +13,8 @@ pub struct Security {
     pub login: Option<Arc<Login>>,
     /// Takes the place of the socket, and supplies the identity.
     pub relay: Option<Arc<dyn Relay>>,
+    /// Ends the connection if the other machine acknowledges nothing for this long.
+    pub silence_max: Option<Duration>,
 }
 
 /// When and with which credentials a connection must reauthenticate, before the broker ends its

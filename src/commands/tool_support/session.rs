@@ -201,7 +201,7 @@ impl ClientProperties {
         let security = Security {
             tls: protocol.uses_tls().then(|| self.tls_config()).transpose()?,
             login: protocol.uses_sasl().then(|| self.login()).transpose()?,
-            relay: None,
+            ..Security::default()
         };
         Ok(ClusterOptions {
             bootstrap_servers: bootstrap_servers.to_owned(),

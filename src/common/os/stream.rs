@@ -5,14 +5,18 @@ use std::mem::MaybeUninit;
 use std::net::{Shutdown, SocketAddr};
 use std::pin::Pin;
 use std::task::{Context, Poll, ready};
+use std::time::Duration;
 
-use socket2::SockAddr;
+use socket2::{SockAddr, TcpKeepalive};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
 use super::limits::Shortage;
 use super::registered_socket::RegisteredSocket;
 #[cfg(any(test, feature = "sim"))]
 use super::sim;
+
+/// The time between two probes of a connection that gets no acknowledgement.
+const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(1);
 
 /// One end of a TCP connection. Its basic methods are those of tokio's type.
 #[derive(Debug)]
@@ -36,6 +40,24 @@ impl TcpStream {
             Self::Real(stream) => Shortage::shown_by(&stream.socket),
             #[cfg(any(test, feature = "sim"))]
             Self::Simulated(_) => Shortage::None,
+        }
+    }
+
+    /// Makes the kernel end the connection once the other machine has acknowledged nothing for this
+    /// long, also while this side only waits. A process that is slow or frozen does not cause that,
+    /// unless its receive buffer is full.
+    pub fn end_after_silence(&self, limit: Duration) -> io::Result<()> {
+        match self {
+            Self::Real(stream) => {
+                let keepalive = TcpKeepalive::new().with_time(limit / 2);
+                let keepalive = keepalive.with_interval(KEEPALIVE_INTERVAL);
+                stream.socket.set_tcp_keepalive(&keepalive)?;
+                #[cfg(target_os = "linux")]
+                stream.socket.set_tcp_user_timeout(Some(limit))?;
+                Ok(())
+            }
+            #[cfg(any(test, feature = "sim"))]
+            Self::Simulated(_) => Ok(()),
         }
     }
 

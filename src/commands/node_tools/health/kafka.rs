@@ -79,7 +79,7 @@ async fn check(
         login: (needs_login && !is_response_enough)
             .then(|| login(config, &endpoint.listener))
             .flatten(),
-        relay: None,
+        ..Security::default()
     };
     let host = if endpoint.is_wildcard() {
         "localhost"
