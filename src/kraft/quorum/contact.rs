@@ -32,6 +32,10 @@ impl ContactHistory {
         self.last_contact = Some(now);
     }
 
+    pub(super) fn has_had_contact(&self) -> bool {
+        self.last_contact.is_some()
+    }
+
     pub(super) fn record_commit(&mut self, high_watermark: i64, now: Instant) {
         match self.commits.back_mut() {
             Some((_, known)) if *known >= high_watermark => {}

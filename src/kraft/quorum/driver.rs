@@ -20,6 +20,7 @@ use super::storage::open::{self, OpenedLog};
 use super::storage::state_files::ElectionState;
 use super::view::QuorumView;
 use barnabas_base::LeaderEpoch;
+use barnabas_os::clock;
 use barnabas_os::disk::Disk;
 use barnabas_os::disk_watch::DiskWatch;
 
@@ -129,6 +130,8 @@ pub(super) fn build_shared_state(
         observers: Default::default(),
         high_watermark: watch::Sender::new(0),
         contact: Default::default(),
+        started: clock::now(),
+        is_node_stopping: Default::default(),
         live_leader: Default::default(),
         catch_up_offset: i64::MAX.into(),
         applied_leader: watch::Sender::new(ElectedLeader::default()),

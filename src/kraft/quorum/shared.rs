@@ -2,8 +2,9 @@
 //! node, and the handling of fatal faults.
 
 use std::path::PathBuf;
-use std::sync::atomic::{AtomicI16, AtomicI32, AtomicI64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicI16, AtomicI32, AtomicI64, Ordering};
 use std::sync::{Arc, OnceLock};
+use std::time::{Duration, Instant};
 
 use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::{Notify, watch};
@@ -69,6 +70,9 @@ pub(crate) struct Shared {
     /// The high watermark: the offset after the last record known to be committed.
     pub(super) high_watermark: watch::Sender<i64>,
     pub(super) contact: Mutex<ContactHistory>,
+    pub(super) started: Instant,
+    /// Set when the stop of the node begins, which is before that of the quorum.
+    pub(super) is_node_stopping: AtomicBool,
     /// The leader whose requests arrive at this voter, or this voter while it leads.
     pub(super) live_leader: watch::Sender<Option<NodeId>>,
     /// An image that reaches this offset has all records that were committed before this process
@@ -127,7 +131,19 @@ pub(super) struct ElectedLeader {
     pub(super) epoch: i32,
 }
 
+/// How long another node may be missing before that is a warning. The nodes of a cluster start at
+/// different times, and a restart takes a while, in which DNS caches keep the former address.
+pub(super) const ABSENCE_MAX: Duration = Duration::from_secs(55);
+
 impl Shared {
+    /// Whether the lack of a leader is ordinary, because this node has just started or is stopping,
+    /// as the others may be.
+    pub(super) fn may_lack_leader(&self) -> bool {
+        let is_starting = clock::now() < self.started + ABSENCE_MAX;
+        self.is_node_stopping.load(Ordering::Relaxed)
+            || (is_starting && !self.contact.lock().has_had_contact())
+    }
+
     pub(super) fn counts(&self) -> MutexGuard<'_, QuorumCounts> {
         self.images.counts.lock()
     }

@@ -135,12 +135,29 @@ impl QuorumView {
         contact.contact(election, clock::now())
     }
 
+    /// Whether the lack of an active controller deserves no warning, because this node has just
+    /// started or is stopping.
+    pub fn may_lack_leader(&self) -> bool {
+        self.shared.may_lack_leader()
+    }
+
+    /// Records that the node has begun to stop. The quorum runs on until [`Quorum::stop`].
+    ///
+    /// [`Quorum::stop`]: crate::Quorum::stop
+    pub fn expect_stop(&self) {
+        let flag = &self.shared.is_node_stopping;
+        flag.store(true, Ordering::Relaxed);
+    }
+
     /// Why this controller has had no leader since its start, as far as the cause is known.
     pub fn why_no_leader_yet(&self) -> Option<String> {
+        let has_never_had_one = self.leader_contact() == LeaderContact::Never;
+        self.why_no_leader().filter(|_| has_never_had_one)
+    }
+
+    /// Why this controller has no leader, if it has found the cause since its last contact with one.
+    pub fn why_no_leader(&self) -> Option<String> {
         let voter = self.voter.as_ref()?;
-        if self.leader_contact() != LeaderContact::Never {
-            return None;
-        }
         if self.shared.voter_ids().is_empty() {
             Some(NO_FIRST_VOTERS.to_owned())
         } else {

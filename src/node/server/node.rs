@@ -197,6 +197,7 @@ impl Node {
 
     async fn stop_parts(mut self) {
         self.parts.view.stopping.set(());
+        self.parts.quorum.expect_stop();
         info!("stopping the node");
         self.event_log_tasks.stop_and_wait().await;
         for port in self.user_ports.drain(..) {

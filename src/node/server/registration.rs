@@ -13,7 +13,7 @@ use super::fault::Fault;
 use super::parts::NodeParts;
 use super::settings::duration_from_ms;
 use barnabas_base::NodeId;
-use barnabas_base::logging::warn;
+use barnabas_base::logging::{info, warn};
 use barnabas_client::{ControllerChannel, ControllerRoute};
 use barnabas_config::BrokerConfig;
 use barnabas_log::dirs::LogDirs;
@@ -177,7 +177,11 @@ pub(super) async fn register_broker(
                 Err(Failure::Final(why)) => return Err(Fault::Refused(why)),
                 Err(Failure::Temporary(why)) if reason.as_ref() == Some(&why) => {}
                 Err(Failure::Temporary(why)) => {
-                    warn!("this broker cannot register yet: {why}");
+                    if node.quorum.may_lack_leader() {
+                        info!("this broker cannot register yet: {why}");
+                    } else {
+                        warn!("this broker cannot register yet: {why}");
+                    }
                     reason = Some(why);
                 }
             }

@@ -20,7 +20,7 @@ use crate::rpc::peers::decode_response;
 use crate::shared::{LeaderAndEpoch, Shared};
 use crate::storage::received::check_batches;
 use crate::storage::snapshot::{self, SnapshotId};
-use barnabas_base::logging::warn;
+use barnabas_base::logging::{info, warn};
 use barnabas_base::{LeaderEpoch, NodeId, Uuid};
 use barnabas_client::{ClientError, Connection, HostAndPort};
 use barnabas_metadata::names::CLUSTER_METADATA_TOPIC;
@@ -153,8 +153,11 @@ impl<C: LogCopy> Observer<C> {
             )
         );
         let is_due = self.failures % FAILURES_PER_WARNING == FAILURES_OF_ELECTION;
-        if is_first || is_due || (self.failures == 0 && !is_election) {
+        // A single failure is what each restart of the active controller causes.
+        if is_first || (is_due && !self.shared.may_lack_leader()) {
             warn!(%address, "cannot fetch the metadata log: {interruption}");
+        } else if is_due || (self.failures == 0 && !is_election) {
+            info!(%address, "cannot fetch the metadata log: {interruption}");
         }
     }
 

@@ -185,6 +185,7 @@ impl Elections {
         let mut state = self.state.lock();
         state.role.leader_seen(leader, clock::now());
         state.connection = connection;
+        state.last_warning = None;
         self.event.notify_one();
     }
 
@@ -330,7 +331,7 @@ impl Elections {
             cause,
             ResignationCause::Removal | ResignationCause::LaterEpoch
         );
-        if is_planned {
+        if is_planned || self.shared.may_lack_leader() {
             info!(epoch, "the leader of the quorum resigns, because {reason}")
         } else {
             warn!(epoch, "the leader of the quorum resigns, because {reason}")
@@ -359,9 +360,12 @@ impl Elections {
         let cause = match warning {
             ElectionWarning::Passive { .. } => PASSIVE,
             ElectionWarning::NoLeader => NO_MAJORITY,
-            ElectionWarning::LeaderIsSilent(_)
-            | ElectionWarning::ClusterIsNotNew
-            | ElectionWarning::NoIntactMajority => return None,
+            ElectionWarning::LeaderIsSilent(leader) => {
+                return Some(format!(
+                    "controller {leader} leads the quorum, but does not reach this node"
+                ));
+            }
+            ElectionWarning::ClusterIsNotNew | ElectionWarning::NoIntactMajority => return None,
         };
         Some(format!("{cause}{}", self.failures()))
     }
@@ -379,31 +383,43 @@ impl Elections {
         self.state.lock().last_warning = Some(warning);
         let this_node = self.shared.settings.node_id;
         let failures = self.failures();
-        match warning {
-            ElectionWarning::Passive { leader: None } => warn!("{PASSIVE}{failures}"),
+        let message = match warning {
+            ElectionWarning::Passive { leader: None } => format!("{PASSIVE}{failures}"),
             ElectionWarning::Passive {
                 leader: Some(leader),
-            } => warn!(
+            } => format!(
                 "{PASSIVE}{failures}; controller {leader} leads the quorum, so check also whether \
                  another process uses node.id={this_node}"
             ),
-            ElectionWarning::LeaderIsSilent(leader) => warn!(
+            ElectionWarning::LeaderIsSilent(leader) => format!(
                 "controller {leader} leads the quorum, but its requests do not arrive here: either it \
                  cannot reach this node, or another process uses node.id={this_node}, or this node \
                  has logged why it refuses them"
             ),
-            ElectionWarning::NoLeader => warn!(
+            ElectionWarning::NoLeader => format!(
                 "the quorum has no leader: an election needs a majority of the controllers, not \
                  counting those whose disk is empty{failures}"
             ),
-            ElectionWarning::ClusterIsNotNew => warn!(
-                dir = %self.shared.dir.display(),
-                "the metadata log is empty, but the cluster is not new; this controller copies the log from the leader"
-            ),
-            ElectionWarning::NoIntactMajority => warn!(
-                "no majority of the controllers has an intact metadata log, so the cluster continues \
-                 with the newest remaining one; changes that only lost disks had are missing"
-            ),
+            // The last voter of a new cluster finds that too. A node that formats a directory by
+            // itself has already warned of that.
+            ElectionWarning::ClusterIsNotNew => {
+                return info!(
+                    dir = %self.shared.dir.display(),
+                    "the metadata log is empty, but the cluster is not new; this controller copies the log from the leader"
+                );
+            }
+            ElectionWarning::NoIntactMajority => {
+                return warn!(
+                    "no majority of the controllers has an intact metadata log, so the cluster \
+                     continues with the newest remaining one; changes that only lost disks had are \
+                     missing"
+                );
+            }
+        };
+        if self.shared.may_lack_leader() {
+            info!("{message}");
+        } else {
+            warn!("{message}");
         }
     }
 }

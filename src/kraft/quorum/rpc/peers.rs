@@ -12,10 +12,11 @@ use tokio::sync::watch;
 
 use super::rejection::{RejectedRequest, STOPPING};
 use super::wire::{PreVoteRequest, RequestHeader};
-use crate::shared::Shared;
+use crate::shared::{ABSENCE_MAX, Shared};
 use crate::storage::members::{Member, Members};
 use barnabas_base::logging::{info, warn};
 use barnabas_base::{NodeId, Uuid};
+use barnabas_client::ClientError;
 use barnabas_os::clock;
 use barnabas_protocol::codec::{self, Field};
 use barnabas_protocol::records::control::VoterEndpoint;
@@ -53,6 +54,18 @@ impl RequestError {
     pub(crate) fn failed(cause: impl Into<Box<dyn std::error::Error + Send + Sync>>) -> Self {
         Self::Failed(cause.into())
     }
+
+    /// Whether the voters of a new cluster, or of a rolling restart, get this error for a while.
+    fn is_ordinary(&self) -> bool {
+        match self {
+            Self::Failed(cause) => cause.downcast_ref().is_none_or(ClientError::is_retriable),
+            // All refusals have one error code on the wire, so only the text identifies them.
+            Self::Refused(reason) => {
+                let catching_up = [RejectedRequest::Passive, RejectedRequest::Candidate];
+                reason == STOPPING || catching_up.iter().any(|it| it.to_string() == *reason)
+            }
+        }
+    }
 }
 
 /// The last responses of a voter to the requests of this node.
@@ -71,22 +84,41 @@ pub(crate) struct VoterActivity {
     pub(crate) is_unreachable: bool,
     /// Since when the voter reports that its own requests to this node fail.
     pub(crate) cannot_reach_us_since: Option<Instant>,
+    /// The first failure since the last response.
+    failing_since: Option<Instant>,
+    /// Whether a warning has been logged since the last response.
+    has_warned: bool,
+}
+
+/// How the result of a request is logged.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum LogAs {
+    Info,
+    Warning,
 }
 
 impl VoterActivity {
-    /// Records the result of a request, and returns whether it should be logged. The reason why a
+    /// Records the result of a request, and returns whether and how to log it. The reason why a
     /// voter is unreachable may differ with each attempt, for example behind a proxy, so only the
-    /// first one is logged.
-    fn record_result(&mut self, error: Option<&RequestError>, now: Instant) -> bool {
+    /// first one is logged. An ordinary failure becomes a warning when it lasts.
+    fn record_result(&mut self, error: Option<&RequestError>, now: Instant) -> Option<LogAs> {
         let failure = error.map(ToString::to_string);
         let is_unreachable = matches!(error, Some(RequestError::Failed(_)));
-        let is_repeated = (is_unreachable && self.is_unreachable) || failure == self.failure;
-        if failure.is_none() {
-            self.last_response = Some(now);
-        }
+        let is_new = !(is_unreachable && self.is_unreachable) && failure != self.failure;
         self.failure = failure;
         self.is_unreachable = is_unreachable;
-        !is_repeated
+        let Some(error) = error else {
+            self.last_response = Some(now);
+            self.failing_since = None;
+            self.has_warned = false;
+            return is_new.then_some(LogAs::Info);
+        };
+        let is_lasting = now >= *self.failing_since.get_or_insert(now) + ABSENCE_MAX;
+        if error.is_ordinary() && !is_lasting {
+            return is_new.then_some(LogAs::Info);
+        }
+        let has_warned = std::mem::replace(&mut self.has_warned, true);
+        (is_new || !has_warned).then_some(LogAs::Warning)
     }
 }
 
@@ -309,20 +341,16 @@ impl Peers {
     fn record_result(&self, voter: NodeId, error: Option<&RequestError>) {
         let mut activities = self.activities.lock();
         let activity = activities.entry(voter).or_default();
-        if !activity.record_result(error, clock::now()) {
+        let Some(level) = activity.record_result(error, clock::now()) else {
             return;
-        }
+        };
         drop(activities);
-        match error.map(ToString::to_string) {
-            // The voters of a new cluster and of a rolling restart pass through these states. All
-            // refusals have one error code on the wire, so only the text identifies them.
-            Some(reason)
-                if reason == RejectedRequest::Passive.to_string() || reason == STOPPING =>
-            {
-                info!("requests to {} fail: {reason}", self.describe(voter));
+        match (error, level) {
+            (None, _) => info!("controller {voter} responds"),
+            (Some(why), LogAs::Info) => info!("requests to {} fail: {why}", self.describe(voter)),
+            (Some(why), LogAs::Warning) => {
+                warn!("requests to {} fail: {why}", self.describe(voter))
             }
-            Some(reason) => warn!("requests to {} fail: {reason}", self.describe(voter)),
-            None => info!("controller {voter} responds"),
         }
     }
 
@@ -361,8 +389,24 @@ mod tests {
             (failed("reset"), true),
         ] {
             let logs = activity.record_result(error.as_ref(), clock::now());
-            assert_eq!(logs, is_logged, "{error:?}");
+            assert_eq!(logs.is_some(), is_logged, "{error:?}");
             assert_eq!(activity.failure, error.map(|it| it.to_string()));
         }
+    }
+
+    #[test]
+    fn a_missing_voter_becomes_a_warning_only_when_it_stays_away() {
+        let start = clock::now();
+        let absent = RequestError::failed("not connected");
+        let mut activity = VoterActivity::default();
+        let mut record = |error, time| activity.record_result(Some(error), start + time);
+        assert_eq!(record(&absent, Duration::ZERO), Some(LogAs::Info));
+        assert_eq!(record(&absent, ABSENCE_MAX / 2), None);
+        assert_eq!(record(&absent, ABSENCE_MAX), Some(LogAs::Warning));
+        assert_eq!(record(&absent, ABSENCE_MAX * 2), None);
+
+        let refusal = RequestError::Refused("another cluster".to_owned());
+        let logged = VoterActivity::default().record_result(Some(&refusal), start);
+        assert_eq!(logged, Some(LogAs::Warning));
     }
 }

@@ -106,8 +106,12 @@ struct LoggedRejection {
 
 impl RejectionLog {
     pub(crate) fn log(&mut self, peer: SocketAddr, rejection: &RejectedRequest) {
-        // The elections of a passive voter log its state themselves.
-        if matches!(rejection, RejectedRequest::Passive) || rejection.is_due_to_stop() {
+        // The elections of a voter that may have lost records log its state themselves.
+        let is_catching_up = matches!(
+            rejection,
+            RejectedRequest::Passive | RejectedRequest::Candidate
+        );
+        if is_catching_up || rejection.is_due_to_stop() {
             return;
         }
         let now = clock::now();

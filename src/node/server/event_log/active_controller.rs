@@ -39,9 +39,13 @@ fn warn_of_no_controller(quorum: &QuorumView, seconds: u64) {
         );
         return;
     }
-    let cause = quorum.why_no_leader_yet();
+    let cause = quorum.why_no_leader();
     let cause = cause.as_deref().unwrap_or(NO_MAJORITY);
-    warn!(seconds, "this node has no active controller: {cause}");
+    if quorum.may_lack_leader() {
+        info!(seconds, "this node has no active controller: {cause}");
+    } else {
+        warn!(seconds, "this node has no active controller: {cause}");
+    }
 }
 
 /// Logs each new active controller, and keeps `has_controller` current.
