@@ -17,6 +17,7 @@
 //! - `cleaner_stats`: the statistics of compaction.
 //! - `remote_tier`: what partitions need from tiered storage.
 //! - `lost_leader`: a leader that has just closed its connection.
+//! - `silent_leaders`: the leaders that leave fetches unanswered.
 //! - `traffic`: counts the writes and reads of partitions.
 //! - `quota`: limits the bytes per second of throttled replication.
 //! - `throttler`: limits the bytes per second of compaction, moves and tiered storage.
@@ -39,6 +40,7 @@ mod pending_updates;
 pub mod quota;
 pub mod remote_tier;
 pub mod replication;
+mod silent_leaders;
 pub mod throttler;
 pub mod traffic;
 

@@ -19,6 +19,7 @@ use super::partition::replica_move::MoveQueue;
 use super::pending_updates::PendingUpdates;
 use super::quota::{ReplicationQuota, Side};
 use super::remote_tier::RemoteTier;
+use super::silent_leaders::SilentLeaders;
 use super::throttler::Throttler;
 use super::traffic::{DepartedTraffic, TrafficCounts};
 use barnabas_base::{FastMap, LeaderEpoch, NodeId, TopicId, TopicPartition};
@@ -86,6 +87,7 @@ pub struct ReplicaManager {
     pub(super) dir_failures: watch::Sender<()>,
     pub(super) isr_changes: IsrChangeCounts,
     pub lost_leader: LostLeader,
+    pub silent_leaders: SilentLeaders,
     pub leader_quota: ReplicationQuota,
     pub(super) follower_quota: ReplicationQuota,
     /// This lock is taken before that of `partitions`, and held while a partition is removed there.
@@ -119,6 +121,7 @@ impl ReplicaManager {
             moves: MoveQueue::default(),
             dir_failures: watch::Sender::default(),
             lost_leader: LostLeader::default(),
+            silent_leaders: SilentLeaders::default(),
             isr_changes: IsrChangeCounts::default(),
             departed_traffic: Mutex::default(),
         }

@@ -359,6 +359,9 @@ impl ControllerState {
             records = self.leader_and_isr_updates(BrokerTransition::default(), waits);
         }
         records.extend(offline);
+        // Two changes of one partition in a batch would both start from its present state.
+        let may_hand_over = next == BrokerControlState::Unfenced && records.is_empty();
+        records.extend(self.update_reachability(request, may_hand_over));
         records.extend(self.cordoning_record(request));
         let written = i64::try_from(records.len()).expect("records are counted in memory");
         self.sessions
@@ -369,6 +372,8 @@ impl ControllerState {
             in_controlled_shutdown: next == BrokerControlState::ControlledShutdown,
             should_shut_down: next == BrokerControlState::ShutdownNow,
             wanted_logs,
+            suspects: self.suspects(),
+            unreachable_from: self.witnesses_against(id),
         };
         Ok(Decision { records, reply })
     }

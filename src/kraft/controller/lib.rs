@@ -11,6 +11,7 @@
 //! - `state`: the image, settings and timers.
 //! - `brokers`: registration, heartbeats, fencing, shutdown.
 //! - `sessions`: broker sessions.
+//! - `reachability`: brokers to which the others cannot connect.
 //! - `topics`: creating and deleting topics, adding partitions.
 //! - `own_topics`: protects the topics that belong to the nodes.
 //! - `partitions`: ISR changes and leader elections.
@@ -63,6 +64,9 @@ mod partitions;
 mod partitions_test;
 mod producer_ids;
 mod quotas;
+mod reachability;
+#[cfg(test)]
+mod reachability_test;
 mod reassign;
 pub mod requests;
 mod scram;

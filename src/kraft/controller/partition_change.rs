@@ -6,6 +6,7 @@
 //! if unclean elections are enabled (KIP-966), but last of all one that has lost its log. While the
 //! only candidates of the first two kinds are in doubt (see `sessions`), the partition waits for them
 //! without a leader. It also waits while `log_comparison` looks for a better replica than the one found.
+//! Among equal candidates, a broker that the others cannot reach comes last (see `reachability`).
 //!
 //! A broker is *in doubt* if it may have failed together with another node and has shown no sign of
 //! life since. A replica that has lost its log is assigned to the reserved directory id `EMPTY`.
@@ -300,9 +301,12 @@ impl PartitionChangeBuilder<'_> {
     /// Searches for a leader in the order that the head of this file describes.
     fn choose_leader(&self, elr: &[NodeId]) -> Choice {
         let is_preferred = self.election == Election::Preferred;
+        let is_reachable = |id: &&NodeId| !self.state.is_unreachable(**id);
         let preferred = self.replicas.first().filter(|_| is_preferred);
+        let preferred = preferred.filter(is_reachable);
         let candidates = preferred.into_iter().chain([&self.partition.leader]);
-        let candidates = candidates.chain(&self.replicas);
+        let reachable = self.replicas.iter().filter(is_reachable);
+        let candidates = candidates.chain(reachable).chain(&self.replicas);
         let mut valid = candidates
             .filter(|id| self.is_valid_leader(**id, elr))
             .peekable();

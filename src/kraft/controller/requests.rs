@@ -14,7 +14,9 @@ use barnabas_metadata::image::quotas::QuotaEntity;
 use barnabas_metadata::record::{Endpoint, FeatureRange, Record};
 use barnabas_protocol::codec::SecretBytes;
 use barnabas_protocol::error::{ErrorCode, Refusal};
-use barnabas_protocol::messages::broker_heartbeat::{LeaderlessPartition, LogDescription};
+use barnabas_protocol::messages::broker_heartbeat::{
+    LeaderlessPartition, LogDescription, PeerCheck,
+};
 use barnabas_protocol::sync_proof::SyncProof;
 use barnabas_security::acl::{Acl, AclFilter};
 use barnabas_security::audit::Requester;
@@ -115,6 +117,8 @@ pub struct Heartbeat {
     pub logs: Option<Vec<LogDescription>>,
     /// The partitions of which the broker has all committed records, although it has crashed.
     pub complete_logs: Vec<LeaderlessPartition>,
+    /// Whether the broker can connect to the others that it has a reason to check.
+    pub peer_checks: Vec<PeerCheck>,
 }
 
 /// Reports that a broker's process has certainly ended, so that it is fenced before its session
@@ -137,6 +141,10 @@ pub struct HeartbeatReply {
     pub should_shut_down: bool,
     /// The partitions without a leader whose logs the broker should describe in its next heartbeat.
     pub wanted_logs: Vec<LeaderlessPartition>,
+    /// The brokers to which this one should try to connect.
+    pub suspects: Vec<NodeId>,
+    /// The brokers that cannot connect to this one; empty unless it counts as unreachable.
+    pub unreachable_from: Vec<NodeId>,
 }
 
 #[derive(Clone, Debug)]

@@ -7,6 +7,7 @@ use std::time::Duration;
 use super::config_rules::ConfigRules;
 use super::described_logs::DescribedLogs;
 use super::last_replicas::LastReplicas;
+use super::reachability::Reachability;
 use super::requests::Election;
 use super::sessions::{BrokerSessions, Deadline};
 use super::storage::StoredSettings;
@@ -76,6 +77,7 @@ pub(super) struct ControllerState {
     /// The wall clock at the current event.
     pub(super) wall_ms: i64,
     pub(super) sessions: BrokerSessions,
+    pub(super) reachability: Reachability,
     pub(super) last_replicas: LastReplicas,
     pub(super) described_logs: DescribedLogs,
     /// `None` if delegation tokens are disabled.
@@ -145,6 +147,7 @@ impl ControllerState {
             }
         }
         Self {
+            reachability: Reachability::default(),
             last_replicas: LastReplicas::of(&image),
             described_logs: DescribedLogs::default(),
             token_hmacs: settings.tokens.secret.as_deref().map(HmacIndex::new),

@@ -234,6 +234,7 @@ impl TestCluster {
             has_crashed: false,
             complete_logs: Vec::new(),
             logs: None,
+            peer_checks: Vec::new(),
         }
     }
 

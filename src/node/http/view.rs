@@ -47,6 +47,8 @@ pub struct NodeView {
     pub applies_resources: SetOnce<()>,
     /// Set when a broker listens.
     pub broker: SetOnce<Arc<BrokerServices>>,
+    /// Which brokers cannot connect to this one, while it counts as unreachable.
+    pub unreachable: Mutex<Option<String>>,
     /// Set when the stop of the node begins.
     pub stopping: SetOnce<()>,
 }
@@ -83,6 +85,7 @@ impl NodeView {
             tiered: SetOnce::default(),
             applies_resources: SetOnce::default(),
             broker: SetOnce::default(),
+            unreachable: Mutex::default(),
             stopping: SetOnce::default(),
         }
     }

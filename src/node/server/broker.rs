@@ -12,6 +12,7 @@ use super::fault::Fault;
 use super::lifecycle::Lifecycle;
 use super::listeners::{BoundListeners, OpenListeners};
 use super::parts::NodeParts;
+use super::peer_checks::PeerChecks;
 use super::publish::Publisher;
 use super::running_listeners::RunningListeners;
 use super::{
@@ -97,8 +98,15 @@ impl Broker {
             refuses_clients: Arc::default(),
             replicas: replicas.clone(),
         };
-        let mut lifecycle =
-            Lifecycle::start(node, channel, epoch, replicas.clone(), cut_off.clone());
+        let peer_checks = PeerChecks::new(node, brokers.clone(), replicas.clone());
+        let mut lifecycle = Lifecycle::start(
+            node,
+            channel,
+            epoch,
+            replicas.clone(),
+            cut_off.clone(),
+            peer_checks,
+        );
 
         let applied = node.applied.borrow().clone();
         let image = applied.image.clone();

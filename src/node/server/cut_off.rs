@@ -101,6 +101,7 @@ impl CutOff {
             has_crashed: self.replicas.has_crashed(),
             logs: Vec::new(),
             complete_logs: self.replicas.complete_logs(),
+            peer_checks: Vec::new(),
         };
         let timeout = self.quorum.timeouts().request;
         let ask = |address| send_to_controller(route, address, &request, timeout).boxed();

@@ -18,6 +18,7 @@
 //! - `option_rules`: decides which options the controller accepts.
 //! - `registration`: registers both roles with the active controller.
 //! - `lifecycle`: heartbeats and controlled shutdown of the broker.
+//! - `peer_checks`: checks whether the broker can connect to others.
 //! - `publish`: passes each new metadata image to all parts of the node.
 //! - `event_log`: logs the start, changes of the cluster, and states that last.
 //! - `shared_addresses`: warns of brokers that advertise the same address.
@@ -62,6 +63,7 @@ mod membership;
 pub mod node;
 mod option_rules;
 mod parts;
+mod peer_checks;
 mod preflight;
 mod publish;
 mod registration;

@@ -13,6 +13,7 @@ use tokio::sync::watch;
 
 use super::cut_off::CutOff;
 use super::parts::NodeParts;
+use super::peer_checks::PeerChecks;
 use super::settings::duration_from_ms;
 use barnabas_base::logging::{error, info, warn};
 use barnabas_base::{DirectoryId, NodeId};
@@ -38,6 +39,9 @@ const SHORT_INTERVAL: Duration = Duration::from_millis(20);
 const RESPONSE_TIMEOUT_MIN: Duration = Duration::from_secs(2);
 /// The longest time that a stopping broker waits for the metadata with its last changes.
 const LAST_METADATA_TIMEOUT: Duration = Duration::from_secs(1);
+
+const NOT_CONFIRMED: &str =
+    "no controller confirms the controlled shutdown, the broker stops without it";
 
 /// The state that a broker asks for. It only moves down this list.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -65,6 +69,7 @@ impl Lifecycle {
         epoch: i64,
         replicas: Arc<ReplicaManager>,
         cut_off: CutOff,
+        peer_checks: PeerChecks,
     ) -> Self {
         let config = node.options.startup_config();
         let responses = watch::Sender::default();
@@ -82,6 +87,7 @@ impl Lifecycle {
             channel,
             replicas,
             cut_off,
+            peer_checks,
             wanted: lifecycle.wanted.subscribe(),
             failed_directories: lifecycle.failed_directories.subscribe(),
             metadata: node.applied.subscribe(),
@@ -132,10 +138,13 @@ impl Lifecycle {
                 break;
             }
             let is_unregistered = response.error_code == ErrorCode::StaleBrokerEpoch.code();
-            if !matches!(responded, Ok(Ok(()))) || is_unregistered || clock::now() >= deadline {
-                warn!(
-                    "no controller confirms the controlled shutdown, the broker stops without it"
-                );
+            if !matches!(responded, Ok(Ok(()))) {
+                // That is so for the last brokers whenever a whole cluster stops.
+                info!("{NOT_CONFIRMED}");
+                return false;
+            }
+            if is_unregistered || clock::now() >= deadline {
+                warn!("{NOT_CONFIRMED}");
                 return false;
             }
         }
@@ -153,6 +162,7 @@ struct Heartbeats {
     channel: ControllerChannel,
     replicas: Arc<ReplicaManager>,
     cut_off: CutOff,
+    peer_checks: PeerChecks,
     wanted: watch::Receiver<WantedState>,
     failed_directories: watch::Receiver<Vec<DirectoryId>>,
     metadata: watch::Receiver<PublishedImage>,
@@ -167,7 +177,7 @@ impl Heartbeats {
     /// broker must stop at once.
     async fn run(mut self) -> Result<(), &'static str> {
         let mut reported_directories = 0;
-        let mut last_failure = None;
+        let mut failure_log = FailureLog::default();
         loop {
             let unfenced = unfenced_epochs(&self.metadata.borrow());
             let request = self.next_request();
@@ -182,6 +192,11 @@ impl Heartbeats {
             let failure = match response {
                 Ok(response) => {
                     let refusal = ErrorCode::check(response.error_code).err();
+                    if refusal.is_none() {
+                        let image = self.metadata.borrow().image.clone();
+                        let witnesses = &response.unreachable_from;
+                        self.peer_checks.note_witnesses(&image, witnesses);
+                    }
                     self.responses.send_replace(response);
                     refusal.map(|code| code.name().to_owned())
                 }
@@ -191,13 +206,10 @@ impl Heartbeats {
                 None => {
                     self.unreported.since = None;
                     reported_directories = request.offline_log_dirs.len();
+                    failure_log = FailureLog::default();
                 }
-                Some(reason) if failure != last_failure => {
-                    warn!("heartbeats to the controller fail: {reason}")
-                }
-                Some(_) => {}
+                Some(reason) => failure_log.add(reason),
             }
-            last_failure = failure;
             if self.responses.borrow().should_shut_down {
                 return Ok(());
             }
@@ -217,6 +229,7 @@ impl Heartbeats {
         let wanted = *self.wanted.borrow_and_update();
         let failed = self.failed_directories.borrow_and_update();
         let metadata = self.metadata.borrow();
+        let suspects = self.responses.borrow().suspects.clone();
         BrokerHeartbeatRequest {
             broker_id: self.node_id,
             broker_epoch: self.epoch,
@@ -235,6 +248,7 @@ impl Heartbeats {
                 .filter_map(|it| self.replicas.describe_log(it))
                 .collect(),
             complete_logs: self.replicas.complete_logs(),
+            peer_checks: self.peer_checks.update(&metadata.image, &suspects),
         }
     }
 
@@ -333,6 +347,32 @@ fn is_fenced(metadata: &PublishedImage, broker: NodeId) -> bool {
         .brokers
         .registration(broker)
         .is_none_or(|it| it.fenced)
+}
+
+/// Logs the heartbeats that fail in a row. They do so at each election of a controller, so a reason
+/// is a warning only once they have failed for longer.
+#[derive(Default)]
+struct FailureLog {
+    since: Option<Instant>,
+    /// The last reason in the log, and whether it is there as a warning.
+    logged: Option<(String, bool)>,
+}
+
+impl FailureLog {
+    fn add(&mut self, reason: &str) {
+        let now = clock::now();
+        let is_lasting = now - *self.since.get_or_insert(now) > NO_CONTROLLER_TIMEOUT;
+        let entry = Some((reason.to_owned(), is_lasting));
+        if self.logged == entry {
+            return;
+        }
+        self.logged = entry;
+        if is_lasting {
+            warn!("heartbeats to the controller fail: {reason}");
+        } else {
+            info!("heartbeats to the controller fail: {reason}");
+        }
+    }
 }
 
 /// Tracks how long a failed log directory has gone unreported (OfflineDirEvent in Kafka).

@@ -11,6 +11,7 @@ mod copies;
 mod hangs;
 mod links;
 mod lost_tails;
+mod one_way;
 mod options;
 mod outage;
 mod pipelines;
@@ -135,6 +136,14 @@ macro_rules! light_theme {
 }
 
 const LINKS: Theme = light_theme!("links", links::run, [THREE, THREE, WITH_BROKERS, ALL_ROLES]);
+const ONE_WAY: Theme = Theme {
+    options: one_way::OPTIONS,
+    ..light_theme!(
+        "one-way",
+        one_way::run,
+        [THREE, THREE, ONE_CONTROLLER, WITH_BROKERS, ALL_ROLES]
+    )
+};
 const HANGS: Theme = light_theme!("hangs", hangs::run, [THREE, THREE, WITH_BROKERS, ALL_ROLES]);
 const ADDRESSES: Theme = light_theme!("addresses", addresses::run, [THREE, THREE, FIVE, ALL_ROLES]);
 const OUTAGE: Theme = light_theme!(
@@ -225,7 +234,7 @@ const THEMES: [&Theme; 25] = [
     &LOST_MAJORITY,
     &OPTIONS,
     &VOTERS,
-    &VOTERS,
+    &ONE_WAY,
     &SHARES,
     &POWER_SHARES,
     &ROLLS,

@@ -38,6 +38,7 @@ use crate::manager::ReplicaManager;
 use crate::partition::Partition;
 use crate::partition::leader_contact::ResponseTime;
 use crate::quota::{Grant, Peer, Side, Transfer};
+use crate::silent_leaders::LeaderWait;
 use barnabas_base::logging::{debug, warn};
 use barnabas_base::{Backoff, NodeId};
 use barnabas_client::{ClientError, NodeConnector};
@@ -89,6 +90,7 @@ pub(super) struct Fetcher {
     denial: NodeDenialLog,
     /// The time of the leader's last response, which the partitions share.
     responses: Arc<ResponseTime>,
+    leader_wait: Arc<LeaderWait>,
     /// The limit of the quota when it was last asked for a grant.
     applied_limit: i64,
     worker_time: WorkerTime,
@@ -179,6 +181,7 @@ impl Fetcher {
         };
         Self {
             link: LeaderLink::new(id.clone(), config, connector),
+            leader_wait: manager.silent_leaders.add_fetcher(id.leader),
             dir,
             id,
             manager,
@@ -222,6 +225,7 @@ impl Fetcher {
         if self.dir.as_ref().is_some_and(|it| it.watch.is_stuck()) {
             // A fetch at the log end needs no disk, and the leader would take it as proof that the
             // replica is in sync. So a stuck directory does not fetch at all.
+            self.leader_wait.end();
             self.pause(RETRY_DELAY).await;
             return None;
         }
@@ -229,11 +233,14 @@ impl Fetcher {
             Box::pin(self.sync_new_starts()).await;
         }
         self.find_offline_partitions();
-        let wait_max = self.update_session(clock::now());
+        let now = clock::now();
+        let wait_max = self.update_session(now);
         if self.link.session.is_empty() {
+            self.leader_wait.end();
             self.pause(wait_max).await;
             return None;
         }
+        self.leader_wait.begin(now);
         self.fetch(wait_max).await
     }
 
@@ -543,7 +550,10 @@ impl Fetcher {
     /// recorded as a sign that the leader's process may have ended.
     async fn finish<T>(&mut self, outcome: Outcome<T>) -> Option<T> {
         let failure = match self.link.finish(outcome) {
-            Ok(response) => return Some(response),
+            Ok(response) => {
+                self.leader_wait.end();
+                return Some(response);
+            }
             Err(failure) => failure,
         };
         if matches!(failure, ClientError::Disconnected { .. })

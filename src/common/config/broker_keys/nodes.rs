@@ -102,6 +102,11 @@ macro_rules! node_keys {
     /// not delay Metadata responses for an expected election.
     "broker.exit.detection.enable"
         broker_exit_detection_enable: bool = "true", Any, ReadOnly, Own;
+    /// Whether this broker tries to connect to a leader that does not respond, and reports the result
+    /// to the controller. On such reports, [an unreachable
+    /// broker](../operate/failures.md#a-broker-that-others-cannot-reach) gives up its partitions.
+    "broker.reachability.check.enable"
+        broker_reachability_check_enable: bool = "true", Any, ReadOnly, Own;
     /// Whether a stopping broker hands its partitions to other brokers first.
     "controlled.shutdown.enable"
         controlled_shutdown_enable: bool = "true", Any, ReadOnly;

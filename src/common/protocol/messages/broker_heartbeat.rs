@@ -2,7 +2,8 @@
 //!
 //! The tags from 1001 on are ours. With them, the controller asks for the logs that it has to
 //! compare before an election, and the broker describes them in its next heartbeat. The controller
-//! thus needs no credentials for the listeners of the brokers.
+//! thus needs no credentials for the listeners of the brokers. In the same way, brokers report
+//! whether they can connect to each other.
 
 use super::api::api;
 use crate::codec::message;
@@ -26,6 +27,7 @@ message! {
         1003 logs: Vec<LogDescription>,
         // The broker has proof that its replicas of these partitions have all committed records.
         1004 complete_logs: Vec<LeaderlessPartition>,
+        1005 peer_checks: Vec<PeerCheck>,
     }
 
     /// The state of the broker according to the controller.
@@ -37,6 +39,18 @@ message! {
         should_shut_down: bool,
     } tagged {
         1001 wanted_logs: Vec<LeaderlessPartition>,
+        // The brokers to which the receiver should try to connect.
+        1002 suspects: Vec<NodeId>,
+        // The brokers on whose evidence the receiver counts as unreachable.
+        1003 unreachable_from: Vec<NodeId>,
+    }
+
+    /// The last attempt to connect to another broker. `failed_ms` is for how long all have failed.
+    pub struct PeerCheck {
+        broker_id: NodeId = NodeId(0),
+        broker_epoch: i64 = -1,
+        is_reached: bool,
+        failed_ms: i64,
     }
 
     /// A partition in an epoch without a leader, during which its logs get no records.

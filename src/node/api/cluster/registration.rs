@@ -155,6 +155,7 @@ pub(crate) async fn heartbeat(
         has_crashed: request.has_crashed,
         logs: request.describes_logs.then(|| request.logs.clone()),
         complete_logs: request.complete_logs.clone(),
+        peer_checks: request.peer_checks.clone(),
     };
     let reply = ctx.controller.active.send(heartbeat).await?;
     Ok(Reply::from(BrokerHeartbeatResponse {
@@ -162,6 +163,8 @@ pub(crate) async fn heartbeat(
         is_fenced: reply.is_fenced,
         should_shut_down: reply.should_shut_down,
         wanted_logs: reply.wanted_logs,
+        suspects: reply.suspects,
+        unreachable_from: reply.unreachable_from,
         ..Default::default()
     }))
 }
