@@ -11,10 +11,12 @@ use bytes::Bytes;
 
 use crate::fault::Fault;
 use barnabas_base::{TopicId, Uuid};
+use barnabas_metadata::claims;
 use barnabas_metadata::image::MetadataImage;
 use barnabas_metadata::names::{
     CLUSTER_METADATA_TOPIC, REMOTE_LOG_METADATA_TOPIC, TRANSACTION_STATE_TOPIC,
 };
+use barnabas_metadata::record::ConfigRecord;
 use barnabas_metadata::record::{PartitionRecord, Record};
 use barnabas_metadata::remote_segments::{
     RemoteLogSegmentMetadataRecord, SegmentLeaderEpochEntry, TopicIdPartitionEntry,
@@ -278,7 +280,7 @@ impl Cut {
             let is_left_out = matches!(
                 record,
                 Record::RegisterBroker(_) | Record::RegisterController(_) | Record::ProducerIds(_)
-            ) || matches!(&record, Record::Config(it) if it.resource_name == CLUSTER_METADATA_TOPIC);
+            ) || matches!(&record, Record::Config(it) if is_about_this_cluster(it));
             if !is_left_out {
                 self.metadata
                     .push(record.encode(image.features.metadata_version()).into());
@@ -381,6 +383,12 @@ pub(crate) fn encode(message: &impl Field) -> Vec<u8> {
 
 pub(crate) fn decode<T: Field>(bytes: &[u8]) -> Result<T, Fault> {
     codec::decode(bytes, 0, true).or(Err(Fault::Malformed))
+}
+
+/// Whether an option describes how this cluster was founded. The claims of declared resources are
+/// stored in the same place, but belong to the users and ACLs that a restore brings back.
+fn is_about_this_cluster(option: &ConfigRecord) -> bool {
+    option.resource_name == CLUSTER_METADATA_TOPIC && !claims::is_claim(&option.name)
 }
 
 #[cfg(test)]

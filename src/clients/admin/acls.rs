@@ -23,7 +23,7 @@ pub struct AclFilter<'a> {
     pub permission: Permission,
 }
 
-impl AclFilter<'_> {
+impl<'a> AclFilter<'a> {
     pub const ALL: Self = Self {
         resource_type: ResourceType::ANY,
         resource_name: None,
@@ -33,6 +33,19 @@ impl AclFilter<'_> {
         operation: OperationCode::ANY,
         permission: Permission::ANY,
     };
+
+    /// Selects one ACL.
+    pub fn only(acl: &'a Acl) -> Self {
+        Self {
+            resource_type: acl.resource_type,
+            resource_name: Some(&acl.resource_name),
+            pattern_type: acl.pattern_type,
+            principal: Some(&acl.principal),
+            host: Some(&acl.host),
+            operation: acl.operation,
+            permission: acl.permission,
+        }
+    }
 }
 
 impl<T: Transport> Admin<T> {

@@ -17,6 +17,7 @@ use barnabas_log::layout::{META_PROPERTIES, MetaProperties};
 use barnabas_logging::collect_warnings;
 use barnabas_metadata::image::MetadataImage;
 use barnabas_metadata::image::configs::{Resource, ResourceType};
+use barnabas_metadata::names::CLUSTER_METADATA_TOPIC;
 use barnabas_metadata::version::MetadataVersion;
 use barnabas_os::disk::Disk;
 use barnabas_server::rehearsal::{Rehearsal, Step};
@@ -277,6 +278,9 @@ fn check_stored_options(image: &MetadataImage, config: &BrokerConfig, report: &m
             format!("the dynamic options of broker {node_id}")
         } else if *resource == Resource::all_brokers() {
             "the dynamic options of all brokers".to_owned()
+        } else if *resource == Resource::topic(CLUSTER_METADATA_TOPIC) {
+            // The nodes store facts of their own there.
+            continue;
         } else {
             metadata::check_resource(resource, values, report);
             continue;

@@ -13,6 +13,7 @@ use barnabas_metadata::image::acls::acl_of;
 use barnabas_metadata::image::configs::{Resource, ResourceType};
 use barnabas_metadata::image::features::KRAFT_VERSION;
 use barnabas_metadata::image::quotas::QuotaEntity;
+use barnabas_metadata::names::CLUSTER_METADATA_TOPIC;
 use barnabas_metadata::record::{
     ClientQuotaRecord, ConfigRecord, DelegationTokenRecord, PartitionChangeRecord, Record,
 };
@@ -165,6 +166,8 @@ impl ControllerState {
         let kind = ResourceType::from_code(record.resource_type)?;
         let name = record.resource_name.as_str();
         let resource = match kind {
+            // Claims are bookkeeping. The changes that they accompany have their own lines.
+            ResourceType::Topic if name == CLUSTER_METADATA_TOPIC => return None,
             ResourceType::Topic => format!("topic {name}"),
             ResourceType::Broker if name.is_empty() => "all brokers".to_owned(),
             ResourceType::Broker | ResourceType::BrokerLogger => format!("broker {name}"),

@@ -21,7 +21,7 @@ const MAX_CONFIG_VALUE_BYTES: usize = 32_767;
 pub const DUPLICATE_RESOURCE: &str = "Each resource must appear at most once.";
 pub const DUPLICATE_CONFIG: &str = "Error due to duplicate config keys";
 
-type ResultsByResource = Vec<(Resource, Result<(), Refusal>)>;
+pub(super) type ResultsByResource = Vec<(Resource, Result<(), Refusal>)>;
 
 impl ControllerState {
     pub(super) fn incremental_alter_configs(
@@ -314,7 +314,11 @@ fn clear_elr_record(record: &Record) -> Option<Record> {
     (config.name == MIN_INSYNC_REPLICAS).then(|| ClearElrRecord { topic_name }.into())
 }
 
-fn config_record(resource: &Resource, name: &str, value: Option<String>) -> ConfigRecord {
+pub(super) fn config_record(
+    resource: &Resource,
+    name: &str,
+    value: Option<String>,
+) -> ConfigRecord {
     ConfigRecord {
         resource_type: resource.kind.code(),
         resource_name: resource.name.clone(),

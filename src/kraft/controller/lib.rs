@@ -24,6 +24,7 @@
 //! - `cordoning`: log directories that get no new replicas.
 //! - `configs`: changes of dynamic configs.
 //! - `config_rules`: the interface that validates them.
+//! - `claims`: what the declared resources have created.
 //! - `acls`: creating and deleting ACLs.
 //! - `quotas`: changes of quotas.
 //! - `features`: changes of feature levels.
@@ -38,6 +39,7 @@ pub mod audit;
 mod brokers;
 #[cfg(test)]
 mod brokers_test;
+mod claims;
 pub mod config_rules;
 pub mod configs;
 #[cfg(test)]
@@ -181,7 +183,13 @@ impl Controller {
             Event::AssignReplicas(e) => answer(state.assign_replicas(&e), Answer::AssignReplicas),
             Event::WriteRecords(e) => answer(Decision::new(e.records, ()), Answer::WriteRecords),
             Event::Audited(e) => {
-                let (records, answer) = self.decide(now, *e.request);
+                let (records, answer) = if let Event::IncrementalAlterConfigs(it) = &*e.request
+                    && claims::is_change_of_claims(&e.requester, it)
+                {
+                    answer(claims::change_claims(it), Answer::IncrementalAlterConfigs)
+                } else {
+                    self.decide(now, *e.request)
+                };
                 let state = &mut self.state;
                 // A client's request is refused if its options, ACLs, quotas or users would take
                 // too much memory.

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
+use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, OnceLock};
 
 use parking_lot::Mutex;
@@ -45,6 +46,8 @@ pub struct NodeView {
     pub tiered: SetOnce<Arc<TieredStorage>>,
     /// Set when a broker begins to apply declared resources.
     pub applies_resources: SetOnce<()>,
+    /// Whether the file of declared resources has a mistake, or the cluster refuses a part of it.
+    pub has_unapplied_resources: AtomicBool,
     /// Set when a broker listens.
     pub broker: SetOnce<Arc<BrokerServices>>,
     /// Which brokers cannot connect to this one, while it counts as unreachable.
@@ -84,6 +87,7 @@ impl NodeView {
             broker_connector: SetOnce::default(),
             tiered: SetOnce::default(),
             applies_resources: SetOnce::default(),
+            has_unapplied_resources: AtomicBool::new(false),
             broker: SetOnce::default(),
             unreachable: Mutex::default(),
             stopping: SetOnce::default(),

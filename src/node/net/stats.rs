@@ -8,6 +8,7 @@ use parking_lot::Mutex;
 use super::registry::Connections;
 use barnabas_authentication::sasl::KeyStatus;
 use barnabas_base::histogram::Histogram;
+use barnabas_security::session::Session;
 
 /// The counters of a listener.
 #[derive(Debug)]
@@ -48,5 +49,12 @@ impl ListenerStats {
 
     pub fn open_connections(&self) -> usize {
         self.connections.count_on(&self.name)
+    }
+
+    /// The sessions of the clients that this listener has identified.
+    pub fn sessions(&self) -> Vec<Arc<Session>> {
+        let all = self.connections.sessions().into_iter();
+        let own = all.filter(|(session, _)| session.listener == self.name);
+        own.map(|(session, _)| session).collect()
     }
 }

@@ -145,8 +145,9 @@ impl Broker {
         let mut pending_topics = None;
         if let Some(declared) = declared {
             node.view.applies_resources.set(());
-            services.declared_topics = declared.topics();
-            pending_topics = Some(declared.apply_while_fenced(&services.node, route).await?);
+            *services.declared_topics.write() = declared.topics();
+            let applying = declared.apply_while_fenced(&services.node, route, &node.view);
+            pending_topics = Some(applying.await?);
         }
         lifecycle.unfence().await;
         if tiered.is_some() {

@@ -3,7 +3,8 @@
 //! `barnabas dev --topic`, and `KAFKA_CREATE_TOPICS` ("the variable"). A change *places* partitions
 //! if it creates a topic or adds partitions.
 //!
-//! 1. The sources are read and checked before the node writes anything.
+//! 1. The sources are read and checked before the node writes anything. A mistake in the file stops
+//!    a new node. One that has run before starts without the file, since its data must be served.
 //! 2. The broker, still fenced, makes all changes that place no partition. A restart with unchanged
 //!    declarations ends here, without a request.
 //! 3. If topics need more brokers than are registered, it waits for a limited time. A broker with
@@ -12,10 +13,12 @@
 //! 5. Topics that still lack brokers are created when these have joined.
 //!
 //! All brokers may do this at once. A change that another broker has made first leads to a new plan.
+//! `declared_changes` follows the file from then on.
 
 use std::collections::{HashMap, HashSet};
 use std::path::Path;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use kafka_protocol::messages::create_topics_request::CreatableTopic;
@@ -24,7 +27,7 @@ use tokio::sync::watch;
 use super::fault::Fault;
 use super::local_transport::LocalTransport;
 use super::settings::duration_from_ms;
-use barnabas_admin::declared::file::{self, LocalNode};
+use barnabas_admin::declared::file::{self, FileVersions, LocalNode};
 use barnabas_admin::declared::plan::{Change, Plan};
 use barnabas_admin::declared::requests::{self, Failure};
 use barnabas_admin::declared::resources::{Resources, Topic};
@@ -38,6 +41,7 @@ use barnabas_base::logging::{error, info, warn};
 use barnabas_base::{Backoff, NodeId};
 use barnabas_client::ControllerRoute;
 use barnabas_config::BrokerConfig;
+use barnabas_http::NodeView;
 use barnabas_metadata::image::MetadataImage;
 use barnabas_os::{clock, tasks};
 use barnabas_protocol::error::ErrorCode;
@@ -59,33 +63,51 @@ const RETRIES_MAX: u32 = 16;
 const LINES_MAX: usize = 50;
 
 /// The checked resources of the file, of `barnabas dev --topic` and of the variable.
-pub(super) struct Declarations(Vec<Arc<Resources>>);
+pub(super) struct Declarations {
+    /// The file, unless there is none or it has a mistake.
+    file: Option<Arc<Resources>>,
+    /// The topics of the flags and of the variable.
+    others: Vec<Arc<Resources>>,
+    /// `None` without a file.
+    pub(super) versions: Option<FileVersions>,
+    has_mistake: bool,
+    has_run: bool,
+}
 
 impl Declarations {
-    /// Returns `None` if the node has nothing to apply.
+    /// Returns `None` if the node has nothing to apply. `has_run` is whether it has run before.
     pub(super) fn read(
         config: &BrokerConfig,
         has_authorizer: bool,
         dev_topics: &[Arc<Topic>],
+        has_run: bool,
     ) -> Result<Option<Self>, Fault> {
-        let path = &config.declared_resources_file;
-        let mut sources = Vec::new();
+        let has_file = !config.declared_resources_file.is_empty();
         if !config.roles.broker {
-            if !path.is_empty() {
+            if has_file {
                 info!("declared.resources.file is ignored, because only brokers apply it");
             }
             return Ok(None);
         }
-        if !path.is_empty() {
-            let refuses_acls = !has_authorizer;
-            let read = file::read(
-                Path::new(path),
-                Some(LocalNode {
-                    config,
-                    refuses_acls,
-                }),
-            );
-            sources.push(read.map_err(|mistakes| refuse_start(&mistakes))?);
+        let mut declared = Self {
+            file: None,
+            others: Vec::new(),
+            versions: None,
+            has_mistake: false,
+            has_run,
+        };
+        if has_file {
+            let (read, versions) = read_file(config, has_authorizer);
+            declared.versions = Some(versions);
+            match read {
+                Ok(resources) => declared.file = Some(Arc::new(resources)),
+                Err(mistakes) if !has_run => return Err(refuse_start(&mistakes)),
+                Err(mistakes) => {
+                    log_errors(&mistakes);
+                    error!("the broker starts without the file, and applies it once it is right");
+                    declared.has_mistake = true;
+                }
+            }
         }
         let of_flags = (!dev_topics.is_empty()).then(|| Resources {
             source: "--topic".to_owned(),
@@ -94,28 +116,29 @@ impl Declarations {
         });
         let of_variable = variable::read(config).inspect(|(_, mistakes)| log_errors(mistakes));
         for mut resources in of_flags.into_iter().chain(of_variable.map(|it| it.0)) {
-            let earlier = sources.iter().flat_map(|it| &it.topics);
+            let earlier = declared.sources().flat_map(|it| &it.topics);
             let mut names: HashSet<_> = earlier.map(|it| it.name.clone()).collect();
             resources.topics.retain(|it| names.insert(it.name.clone()));
-            sources.push(resources);
+            declared.others.push(Arc::new(resources));
         }
-        Ok((!sources.is_empty()).then(|| Self(sources.into_iter().map(Arc::new).collect())))
+        Ok((has_file || !declared.others.is_empty()).then_some(declared))
     }
 
-    /// The source that declares schemas, if any.
+    fn sources(&self) -> impl Iterator<Item = &Arc<Resources>> {
+        self.file.iter().chain(&self.others)
+    }
+
+    /// The file, if it declares schemas.
     pub(super) fn with_schemas(&self) -> Option<Arc<Resources>> {
-        self.0.iter().find(|it| !it.schemas.is_empty()).cloned()
+        self.file.clone().filter(|it| !it.schemas.is_empty())
     }
 
     /// The topics of the file by name, for their automatic creation. The topics of the variable are
     /// left out and get the defaults, as in the Docker image that defines the variable. A single
     /// broker can then create them even if their entry asks for three replicas.
     pub(super) fn topics(&self) -> HashMap<String, CreatableTopic> {
-        let files = self.0.iter().filter(|it| !it.is_variable);
-        let topics = files.flat_map(|it| &it.topics);
-        topics
-            .map(|it| (it.name.clone(), it.to_new().to_creatable()))
-            .collect()
+        let files = self.sources().filter(|it| !it.is_variable);
+        files.flat_map(|it| creatable_topics(it)).collect()
     }
 
     /// Makes the changes that place no partition, and waits for the brokers that the others need.
@@ -123,20 +146,28 @@ impl Declarations {
         self,
         node: &Arc<NodeServices>,
         route: &ControllerRoute,
+        view: &Arc<NodeView>,
     ) -> Result<PendingTopics, Fault> {
         let config = node.options.startup_config();
         let default_replicas = usize::try_from(config.default_replication_factor).unwrap_or(1);
+        let unapplied = &view.has_unapplied_resources;
+        unapplied.store(self.has_mistake, Ordering::Relaxed);
+        // A node whose first start was refused has a metadata log too, but no topics.
+        let has_topics = node.metadata.borrow().image.topics.iter().next().is_some();
+        let must_serve = self.has_run && has_topics;
+        let file = self.file.map(|it| Source::of_file(node, route, it));
+        let others = self.others.into_iter();
+        let others = others.map(|it| Source::new(node, route, it));
+        let all = Vec::from_iter(file.into_iter().chain(others));
         let mut sources = Vec::new();
-        for resources in self.0 {
-            let client_id = format!("{} on node {}", resources.source, node.node_id);
-            let client = LocalClient::new(node.clone(), route, Principal::DECLARED, client_id);
-            let mut source = Source {
-                admin: Admin::new(LocalTransport(client)),
-                metadata: node.metadata.clone(),
-                resources,
-            };
+        for mut source in all {
             let (plan, failures) = source.apply(|it| it.placement().is_none()).await?;
-            source.report(&failures)?;
+            // A refused topic or group stops no node. Its cause may be a name or an option that a
+            // client has chosen, and no client may keep all brokers from starting.
+            if !must_serve && failures.iter().any(|it| it.change.sets_access()) {
+                return Err(refuse_start(&source.describe(&failures)));
+            }
+            source.report(&failures, view);
             source.log_plan(&plan);
             let placements = plan.changes.iter().filter_map(Change::placement);
             let replicas = placements.map(|(_, replicas)| replicas.unwrap_or(default_replicas));
@@ -147,13 +178,19 @@ impl Declarations {
             }
         }
         let node = node.clone();
-        Ok(PendingTopics { node, sources })
+        let view = view.clone();
+        Ok(PendingTopics {
+            node,
+            view,
+            sources,
+        })
     }
 }
 
 /// The topics that are missing, or have too few partitions.
 pub(super) struct PendingTopics {
     node: Arc<NodeServices>,
+    view: Arc<NodeView>,
     sources: Vec<Source>,
 }
 
@@ -197,7 +234,7 @@ impl PendingTopics {
                 |it: &Failure| it.refusal.code == ErrorCode::InvalidReplicationFactor;
             let (waiting, refused): (Vec<_>, Vec<_>) =
                 failures.into_iter().partition(lacks_brokers);
-            source.report(&refused)?;
+            source.report(&refused, &self.view);
             source.keep_topics_of(waiting.iter().map(|it| &it.change));
             if let Some(first) = waiting.first() {
                 let names = source.resources.topics.iter().map(|it| &it.name);
@@ -214,21 +251,74 @@ impl PendingTopics {
 }
 
 /// The resources of the file or the variable, with the client that names them in the audit log.
-struct Source {
+pub(super) struct Source {
     resources: Arc<Resources>,
+    /// Whether what has left the source is revoked.
+    revokes: bool,
     admin: Admin<LocalTransport>,
     metadata: watch::Receiver<PublishedImage>,
 }
 
 impl Source {
-    /// Makes the selected changes. Returns the last plan, and the failures that waiting cannot end.
-    async fn apply(&mut self, select: fn(&Change) -> bool) -> Result<(Plan, Vec<Failure>), Fault> {
+    fn new(node: &Arc<NodeServices>, route: &ControllerRoute, resources: Arc<Resources>) -> Self {
+        let client_id = format!("{} on node {}", resources.source, node.node_id);
+        let client = LocalClient::new(node.clone(), route, Principal::DECLARED, client_id);
+        Self {
+            resources,
+            revokes: false,
+            admin: Admin::new(LocalTransport(client)),
+            metadata: node.metadata.clone(),
+        }
+    }
+
+    pub(super) fn of_file(
+        node: &Arc<NodeServices>,
+        route: &ControllerRoute,
+        resources: Arc<Resources>,
+    ) -> Self {
+        Self {
+            revokes: node
+                .options
+                .startup_config()
+                .declared_resources_revoke_enable,
+            ..Self::new(node, route, resources)
+        }
+    }
+
+    /// Makes the selected changes. Returns the plan, and the failures that waiting cannot end.
+    pub(super) async fn apply(
+        &mut self,
+        select: fn(&Change) -> bool,
+    ) -> Result<(Plan, Vec<Failure>), Fault> {
+        let (plan, mut failures) = self.send_plan(select).await?;
+        if plan
+            .changes
+            .iter()
+            .any(|it| matches!(it, Change::Revoke(_)))
+        {
+            let (_, of_releases) = self.send_plan(Change::concerns_claim).await?;
+            failures.extend(of_releases);
+        }
+        Ok((plan, failures))
+    }
+
+    /// Plans and sends the selected changes, again after a failure that may pass.
+    async fn send_plan(
+        &mut self,
+        select: fn(&Change) -> bool,
+    ) -> Result<(Plan, Vec<Failure>), Fault> {
         let mut retries = Retries::new();
         loop {
             let resources = self.resources.clone();
             let image = self.metadata.borrow().image.clone();
-            let compare =
-                move || Plan::new(&resources, &ClusterState::of_image(&image, &resources));
+            let revokes = self.revokes;
+            let compare = move || {
+                let mut plan = Plan::new(&resources, &ClusterState::of_image(&image, &resources));
+                if revokes {
+                    plan.add_revocations(&resources, &image);
+                }
+                plan
+            };
             let plan = tasks::spawn_blocking(compare)
                 .await
                 .map_err(|_| Fault::Stopped)?;
@@ -247,24 +337,30 @@ impl Source {
         }
     }
 
-    /// A refused password, ACL or quota ends the start. A refused topic or group is only logged: its
-    /// cause may be a name or an option that a client has chosen, and no client may keep all brokers
-    /// from starting.
-    fn report(&self, failures: &[Failure]) -> Result<(), Fault> {
-        let messages = Vec::from_iter(failures.iter().map(|it| it.describe(&self.resources)));
-        if failures
-            .iter()
-            .any(|it| !it.change.concerns_topic_or_group())
-        {
-            return Err(refuse_start(&messages));
+    /// Logs the failures of a start, and has them tried again later.
+    fn report(&self, failures: &[Failure], view: &NodeView) {
+        log_errors(&self.describe(failures));
+        if failures.iter().any(Failure::lacks_claims) {
+            info!("nothing can be revoked until the active controller runs this release");
         }
-        log_errors(&messages);
-        Ok(())
+        if !failures.is_empty() && !self.resources.is_variable {
+            view.has_unapplied_resources.store(true, Ordering::Relaxed);
+        }
     }
 
-    fn log_plan(&self, plan: &Plan) {
+    /// The failures that an operator must mend. Claims fail during each upgrade from a release
+    /// without them, and are left out.
+    pub(super) fn describe(&self, failures: &[Failure]) -> Vec<String> {
+        let failures = failures.iter().filter(|it| !it.lacks_claims());
+        let mut messages = Vec::from_iter(failures.map(|it| it.describe(&self.resources)));
+        messages.dedup();
+        messages
+    }
+
+    pub(super) fn log_plan(&self, plan: &Plan) {
         let source = self.resources.source.as_str();
-        let changes = plan.changes.len();
+        let changes = plan.changes.iter().filter(|it| !it.concerns_claim());
+        let changes = changes.count();
         let kept = plan.kept.len();
         info!(
             source,
@@ -284,11 +380,32 @@ impl Source {
             .filter_map(Change::placement)
             .map(|(topic, _)| topic.clone());
         self.resources = Arc::new(self.resources.with_only(topics.collect()));
+        // All users, ACLs and quotas would now seem to have left the source.
+        self.revokes = false;
     }
 
     fn has_topics(&self) -> bool {
         !self.resources.topics.is_empty()
     }
+}
+
+/// Reads `declared.resources.file`, which waits for the disk.
+pub(super) fn read_file(
+    config: &BrokerConfig,
+    has_authorizer: bool,
+) -> (Result<Resources, Vec<String>>, FileVersions) {
+    let node = LocalNode {
+        config,
+        refuses_acls: !has_authorizer,
+    };
+    file::read_with_versions(Path::new(&config.declared_resources_file), node)
+}
+
+pub(super) fn creatable_topics(
+    resources: &Resources,
+) -> impl Iterator<Item = (String, CreatableTopic)> {
+    let topics = resources.topics.iter();
+    topics.map(|it| (it.name.clone(), it.to_new().to_creatable()))
 }
 
 /// Decides whether and when to retry. Retries are limited, except while there is no controller,
@@ -407,7 +524,7 @@ fn refuse_start(messages: &[String]) -> Fault {
     Fault::Declared(format!("{first} (the log has further errors)"))
 }
 
-fn log_errors(messages: &[String]) {
+pub(super) fn log_errors(messages: &[String]) {
     for message in messages.iter().take(LINES_MAX + 1) {
         error!("{message}");
     }

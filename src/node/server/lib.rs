@@ -11,6 +11,7 @@
 //! - `broker`: starts and stops the broker.
 //! - `broker_services`: creates its coordinators and the other services of its handlers.
 //! - `declared`: applies the declared resources while the broker starts.
+//! - `declared_changes`: applies them again when their file changes.
 //! - `local_transport`: carries their calls to the controller without a listener.
 //! - `controller`: runs the active controller while this node leads the quorum.
 //! - `exit_watch`: finds proof that the process of a broker has ended.
@@ -51,6 +52,7 @@ mod controller;
 mod credentials;
 mod cut_off;
 mod declared;
+mod declared_changes;
 mod dirs;
 mod disks;
 mod event_log;

@@ -11,6 +11,7 @@ use super::cluster_levels;
 use super::console::{self, BoundConsole};
 use super::credentials::{self, UsersOnDisk};
 use super::declared::Declarations;
+use super::declared_changes;
 use super::dirs::OpenedDirectories;
 use super::event_log;
 use super::fault::Fault;
@@ -86,7 +87,7 @@ impl Node {
         event_log::start::log_version(&config);
         let view = Arc::new(NodeView::new(&config));
         let http = start_http_server(&config, &view).await?;
-        let (checked, inputs) = check(config, dev.as_ref()).await?;
+        let (checked, mut inputs) = check(config, dev.as_ref()).await?;
         // Opening the directories is the first write. It comes after all checks of options and
         // feature levels, so that a refused start changes no file.
         let opened = dirs::open_directories(&checked.plan)?;
@@ -101,6 +102,7 @@ impl Node {
             .declared
             .as_ref()
             .and_then(Declarations::with_schemas);
+        let declared_files = inputs.declared.as_mut().and_then(|it| it.versions.take());
         let mut registered = None;
         if roles.controller {
             let records = inputs.first_records;
@@ -133,6 +135,9 @@ impl Node {
         let mut user_ports = Vec::new();
         if let Some((ports, services)) = inputs.registry_ports.zip(parts.view.broker.get()) {
             user_ports = Box::pin(ports.open(&parts, &services.registry, schemas)).await?;
+        }
+        if let Some(versions) = declared_files {
+            declared_changes::start(&parts, &route, versions);
         }
         let console = console::create(&parts, &route)?;
         if let Some((port, console)) = inputs.console_port.zip(console.clone()) {
@@ -260,8 +265,10 @@ async fn check(
     if let Some(warning) = config.replica_selector_warning() {
         warn!("{warning}");
     }
+    // `barnabas dev` is for tests, which should not pass without their resources.
+    let has_run = dev.is_none() && preflight::has_metadata_log(&config);
     let dev_topics = dev.map_or(&[][..], |it| &it.topics);
-    let declared = Declarations::read(&config, authorizer.is_some(), dev_topics)?;
+    let declared = Declarations::read(&config, authorizer.is_some(), dev_topics, has_run)?;
     for mistake in unusable_options::reset(&mut config) {
         error!("{mistake}");
     }

@@ -1,6 +1,7 @@
 //! Creates the schema registry of a broker, registers the declared schemas, and opens its ports.
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use futures_util::future::BoxFuture;
@@ -109,9 +110,12 @@ impl BoundPorts {
         if let Some(resources) = declared {
             let (done, has_ended) = oneshot::channel::<()>();
             let api = LocalRegistry(registry.clone());
+            let view = node.view.clone();
             node.tasks
                 .spawn_until_stopped("declared-schemas", async move {
-                    register_declared(&api, &resources).await;
+                    if !register_declared(&api, &resources).await {
+                        view.has_unapplied_resources.store(true, Ordering::Relaxed);
+                    }
                     drop(done);
                 });
             let _ = clock::timeout(DECLARED_WAIT, has_ended).await;
@@ -183,20 +187,28 @@ impl BoundPort {
 }
 
 /// Registers the declared schemas, and retries while the registry is unavailable. A refused schema
-/// is only logged, since a client may have registered an incompatible version.
-async fn register_declared(api: &LocalRegistry, resources: &Resources) {
+/// is only logged, since a client may have registered an incompatible version. Returns whether none
+/// was refused.
+async fn register_declared(api: &LocalRegistry, resources: &Resources) -> bool {
     loop {
         let outcome = schemas::apply(api, resources, false).await;
         let Some(why) = outcome.unavailable else {
             outcome.refusals.iter().for_each(|it| error!("{it}"));
-            return info!(
+            info!(
                 changes = outcome.changes.len(),
                 "compared the declared schemas with the registry"
             );
+            return outcome.refusals.is_empty();
         };
         warn!("declared schemas will be registered later: {why}");
         clock::sleep(RETRY_DELAY).await;
     }
+}
+
+/// Tries once to register the declared schemas, and returns why any has failed.
+pub(super) async fn apply_declared(registry: &Arc<Registry>, resources: &Resources) -> Vec<String> {
+    let outcome = schemas::apply(&LocalRegistry(registry.clone()), resources, false).await;
+    outcome.into_result().err().unwrap_or_default()
 }
 
 /// Calls the registry of this process directly, as the principal of declared resources.

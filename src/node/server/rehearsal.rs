@@ -54,7 +54,7 @@ impl Rehearsal {
         security_hints::warn_of_ineffective_options(config);
         rehearsal.note(Step::Authorizer, authorization::new_authorizer(config));
         let has_authorizer = !config.authorizer_class_name.trim().is_empty();
-        let declared = Declarations::read(config, has_authorizer, &[]);
+        let declared = Declarations::read(config, has_authorizer, &[], false);
         rehearsal.note(Step::DeclaredResources, declared);
         let membership = rehearsal.read_directories(config);
         let membership = membership.unwrap_or_else(|| membership::presume(config));

@@ -1,5 +1,5 @@
 //! Declared resources: topics, groups, users, ACLs and quotas that a file or a variable lists, and
-//! the calls that give them to a cluster. A starting broker and `barnabas apply` share all of it.
+//! the calls that give them to a cluster. Brokers and `barnabas apply` share it.
 //!
 //! - `resources`: what is declared.
 //! - `yaml`: a YAML document as a tree of texts with their lines.
@@ -9,6 +9,7 @@
 //! - `variable`: reads `KAFKA_CREATE_TOPICS`.
 //! - `state`: what a cluster has.
 //! - `plan`: the difference between both.
+//! - `revocation`: adds to it what has left the file.
 //! - `requests`: carries a plan out.
 //! - `schemas`: the same three steps for schemas, which a registry has.
 //!
@@ -28,6 +29,7 @@ mod plan_test;
 mod read_ahead;
 pub mod requests;
 pub mod resources;
+pub mod revocation;
 pub mod schemas;
 pub mod state;
 pub mod variable;

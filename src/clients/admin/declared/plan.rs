@@ -10,8 +10,10 @@ use super::mistakes::printable;
 use super::resources::{
     DEFAULT_ENTITY, Group, Owner, Quota, Resources, Topic, User, normalize_option,
 };
+use super::revocation::Revocable;
 use super::state::{ClusterState, ExistingTopic};
 use barnabas_config::OptionValues;
+use barnabas_metadata::claims;
 use barnabas_metadata::image::quotas::QuotaEntity;
 use barnabas_metadata::record::UserScramCredentialRecord;
 use barnabas_security::acl::{Acl, PatternType, WILDCARD};
@@ -20,8 +22,14 @@ use barnabas_security::scram::Mechanism;
 #[derive(Debug, Default)]
 pub struct Plan {
     pub changes: Vec<Change>,
-    /// One sentence for each difference that stays.
-    pub kept: Vec<String>,
+    pub kept: Vec<Kept>,
+}
+
+/// A difference that stays, unless the resource with this claim is revoked.
+#[derive(Debug)]
+pub struct Kept {
+    text: String,
+    pub(super) claim: Option<String>,
 }
 
 /// One entry of a request.
@@ -42,6 +50,11 @@ pub enum Change {
         acl: Box<Acl>,
         line: usize,
     },
+    /// Records that the declaration creates a resource.
+    Claim(String),
+    Revoke(Revocable),
+    /// Removes the claim of a resource that is gone.
+    Release(String),
 }
 
 /// A change of one option or limit.
@@ -167,8 +180,8 @@ impl Plan {
                 (None, None) => continue,
                 (None, Some(_)) => {
                     let user = &user.name;
-                    let mechanism = mechanism.name();
-                    self.keep(&format!("user {user} also has a password for {mechanism}"));
+                    let text = format!("user {user} also has a password for {}", mechanism.name());
+                    self.keep_revocable(&text, claims::of_password(user, mechanism as i8));
                     continue;
                 }
                 (Some(_), None) => StoredPassword::Missing,
@@ -197,7 +210,8 @@ impl Plan {
         for (name, value) in existing.into_iter().flatten() {
             if !quota.values.contains_key(name) {
                 let entity = entity_text(&quota.entity);
-                self.keep(&format!("{entity} also has the quota {name}={value}"));
+                let text = format!("{entity} also has the quota {name}={value}");
+                self.keep_revocable(&text, claims::of_quota(&quota.entity, name));
             }
         }
     }
@@ -219,19 +233,27 @@ impl Plan {
                 .get(&acl.principal)
                 .is_some_and(|user| !user.acls.contains_key(acl))
             {
-                self.keep(&format!("the cluster also has the ACL {}", acl_text(acl)));
+                let text = format!("the cluster also has the ACL {}", acl_text(acl));
+                self.keep_revocable(&text, claims::of_acl(acl));
             }
         }
     }
 
     /// Notes a difference that the plan leaves as it is.
     fn keep(&mut self, difference: &str) {
-        self.kept.push(printable(difference));
+        let text = printable(difference);
+        self.kept.push(Kept { text, claim: None });
+    }
+
+    fn keep_revocable(&mut self, difference: &str, claim: String) {
+        let text = printable(difference);
+        let claim = Some(claim);
+        self.kept.push(Kept { text, claim });
     }
 }
 
 impl Change {
-    /// The line that declares the resource.
+    /// The line that declares the resource, or 0 if none does.
     pub(crate) fn line(&self) -> usize {
         match self {
             Self::CreateTopic(topic)
@@ -241,12 +263,21 @@ impl Change {
             Self::SetPassword(user, ..) => user.line,
             Self::SetQuotas(quota, _) => quota.line,
             Self::CreateAcl { line, .. } => *line,
+            Self::Claim(_) | Self::Revoke(_) | Self::Release(_) => 0,
         }
     }
 
-    pub fn concerns_topic_or_group(&self) -> bool {
-        self.placement().is_some()
-            || matches!(self, Self::SetOptions(..) | Self::SetGroupOptions(..))
+    /// Whether the change sets a password, an ACL or a quota.
+    pub fn sets_access(&self) -> bool {
+        matches!(
+            self,
+            Self::SetPassword(..) | Self::SetQuotas(..) | Self::CreateAcl { .. }
+        )
+    }
+
+    /// Whether the change only keeps track of what the declaration has created.
+    pub fn concerns_claim(&self) -> bool {
+        matches!(self, Self::Claim(_) | Self::Release(_))
     }
 
     /// The topic for which the change places partitions on brokers, with their replication factor
@@ -261,8 +292,17 @@ impl Change {
             | Self::SetGroupOptions(..)
             | Self::SetPassword(..)
             | Self::SetQuotas(..)
-            | Self::CreateAcl { .. } => None,
+            | Self::CreateAcl { .. }
+            | Self::Claim(_)
+            | Self::Revoke(_)
+            | Self::Release(_) => None,
         }
+    }
+}
+
+impl fmt::Display for Kept {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.text)
     }
 }
 
@@ -309,6 +349,14 @@ impl fmt::Display for Change {
                 format!("change quota of {entity}: {}", values_text(values))
             }
             Self::CreateAcl { acl, .. } => format!("create ACL {}", acl_text(acl)),
+            Self::Revoke(Revocable::Password(user, mechanism)) => {
+                format!("delete password of {user} for {}", mechanism.name())
+            }
+            Self::Revoke(Revocable::Quota(entity, limit)) => {
+                format!("delete quota {limit} of {}", entity_text(entity))
+            }
+            Self::Revoke(Revocable::Acl(acl)) => format!("delete ACL {}", acl_text(acl)),
+            Self::Claim(_) | Self::Release(_) => "record what the file has created".to_owned(),
         };
         f.write_str(&printable(&text))
     }

@@ -14,7 +14,7 @@ fn plan(file: &str, state: &ClusterState) -> (Vec<String>, Vec<String>) {
     let plan = Plan::new(&parse(file).unwrap(), state);
     (
         plan.changes.iter().map(ToString::to_string).collect(),
-        plan.kept,
+        plan.kept.iter().map(ToString::to_string).collect(),
     )
 }
 

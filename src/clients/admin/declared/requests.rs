@@ -5,14 +5,18 @@ use std::sync::Arc;
 use super::mistakes::printable;
 use super::plan::{Change, NewValue};
 use super::resources::{Resources, User};
+use super::revocation::Revocable;
+use crate::acls::AclFilter;
 use crate::configs::{ConfigChange, Resource, ResourceType};
 use crate::quotas::QuotaChange;
 use crate::topics::{NewPartitions, NewTopic, OverQuota};
 use crate::users::{CredentialChange, SaltedPassword};
 use crate::{Admin, Attempts, Mode, Outcome, Transport, is_outage, separate};
+use barnabas_metadata::claims;
+use barnabas_metadata::image::quotas::QuotaEntity;
 use barnabas_os::tasks;
 use barnabas_protocol::error::{ErrorCode, Refusal};
-use barnabas_security::acl::Acl;
+use barnabas_security::acl::{Acl, Permission};
 use barnabas_security::scram::{DEFAULT_ITERATIONS, Mechanism};
 
 /// The most changes in a request. A request with more records than a controller writes at once is
@@ -27,14 +31,20 @@ pub struct Failure {
 }
 
 impl Failure {
-    /// Whether another client has changed the topic meanwhile, so that the plan is outdated.
+    /// Whether another client has changed the resource meanwhile, so that the plan is outdated.
     pub fn is_conflict(&self) -> bool {
         let codes = [
+            ErrorCode::ResourceNotFound,
             ErrorCode::TopicAlreadyExists,
             ErrorCode::InvalidPartitions,
             ErrorCode::UnknownTopicOrPartition,
         ];
         codes.contains(&self.refusal.code)
+    }
+
+    /// Whether the controller keeps no claims, because it runs an earlier release or Apache Kafka.
+    pub fn lacks_claims(&self) -> bool {
+        self.change.concerns_claim() && self.refusal.code == ErrorCode::InvalidConfig
     }
 
     /// Whether no active controller has responded.
@@ -93,32 +103,55 @@ pub async fn send_changes(
             batches.extend([second, first]);
             continue;
         }
-        // A failed ACL stops the remaining requests. The first requests have the denials, without
-        // which the later ones would allow too much.
-        if Api::of(batch[0]) == Api::CreateAcls {
-            final_refusal = outcomes.iter().find_map(|it| it.clone().err());
-        }
         for (change, outcome) in batch.iter().zip(outcomes) {
-            failures.extend(outcome.err().map(|refusal| Failure {
-                change: (*change).clone(),
-                refusal,
-            }));
+            let Err(refusal) = outcome else { continue };
+            let change = (*change).clone();
+            let failure = Failure { change, refusal };
+            if stops_later_requests(&failure) {
+                final_refusal.get_or_insert_with(|| failure.refusal.clone());
+            }
+            failures.push(failure);
         }
     }
     admin.set_attempts(attempts);
     failures
 }
 
-/// The requests in their order. Quotas and ACLs come last, since they may restrict the sender.
+fn stops_later_requests(failure: &Failure) -> bool {
+    match Api::of(&failure.change) {
+        // A resource without its claim could never be revoked.
+        Api::Claim => !failure.lacks_claims(),
+        // Denials are created first and deleted last. Without them, other ACLs would allow too much.
+        Api::CreateAcls | Api::DeleteGrants => true,
+        Api::DeleteCredentials(_)
+        | Api::CreateTopics
+        | Api::CreatePartitions
+        | Api::AlterConfigs
+        | Api::AlterCredentials(_)
+        | Api::AlterQuotas
+        | Api::DeleteQuotas
+        | Api::DeleteDenials
+        | Api::Release => false,
+    }
+}
+
+/// The requests in their order. Quotas and ACLs come late, since they may restrict the sender. Old
+/// ACLs go after new ones exist, so that a client whose rights are only restated is never refused.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Api {
+    /// A request may name a user only once, so each mechanism has its own.
+    DeleteCredentials(i8),
+    Claim,
     CreateTopics,
     CreatePartitions,
     AlterConfigs,
-    /// A request may name a user only once, so each mechanism has its own.
     AlterCredentials(i8),
     AlterQuotas,
+    DeleteQuotas,
     CreateAcls,
+    DeleteGrants,
+    DeleteDenials,
+    Release,
 }
 
 impl Api {
@@ -130,6 +163,14 @@ impl Api {
             Change::SetPassword(_, mechanism, _) => Self::AlterCredentials(*mechanism as i8),
             Change::SetQuotas(..) => Self::AlterQuotas,
             Change::CreateAcl { .. } => Self::CreateAcls,
+            Change::Claim(_) => Self::Claim,
+            Change::Revoke(Revocable::Password(_, it)) => Self::DeleteCredentials(*it as i8),
+            Change::Revoke(Revocable::Quota(..)) => Self::DeleteQuotas,
+            Change::Revoke(Revocable::Acl(it)) if it.permission == Permission::DENY => {
+                Self::DeleteDenials
+            }
+            Change::Revoke(Revocable::Acl(_)) => Self::DeleteGrants,
+            Change::Release(_) => Self::Release,
         }
     }
 }
@@ -141,8 +182,10 @@ struct Entries {
     partitions: Vec<NewPartitions>,
     options: Vec<ConfigChange>,
     passwords: Vec<(Arc<User>, Mechanism)>,
+    revoked_passwords: Vec<CredentialChange>,
     quotas: Vec<QuotaChange>,
     acls: Vec<Acl>,
+    claims: Vec<(String, Option<String>)>,
 }
 
 impl Entries {
@@ -169,7 +212,31 @@ impl Entries {
                 entity: quota.entity.clone(),
                 values: to_set(values),
             }),
-            Change::CreateAcl { acl, .. } => self.acls.push(Acl::clone(acl)),
+            Change::CreateAcl { acl, .. } | Change::Revoke(Revocable::Acl(acl)) => {
+                self.acls.push(Acl::clone(acl));
+            }
+            Change::Revoke(Revocable::Password(user, mechanism)) => {
+                self.revoked_passwords.push(CredentialChange {
+                    user: user.clone(),
+                    mechanism: *mechanism,
+                    password: None,
+                });
+            }
+            Change::Revoke(Revocable::Quota(entity, limit)) => self.remove_limit(entity, limit),
+            Change::Claim(name) => self.claims.push((name.clone(), Some(String::new()))),
+            Change::Release(name) => self.claims.push((name.clone(), None)),
+        }
+    }
+
+    /// A request may name an entity only once. A plan has the limits of an entity in a row.
+    fn remove_limit(&mut self, entity: &QuotaEntity, limit: &str) {
+        let removal = (limit.to_owned(), None);
+        match self.quotas.last_mut().filter(|it| it.entity == *entity) {
+            Some(change) => change.values.push(removal),
+            None => self.quotas.push(QuotaChange {
+                entity: entity.clone(),
+                values: vec![removal],
+            }),
         }
     }
 }
@@ -209,6 +276,24 @@ async fn send_batch(
             admin.alter_credentials(&salted).await
         }
         Api::CreateAcls => admin.create_acls(&entries.acls).await,
+        // Only brokers revoke, and they never validate first.
+        Api::DeleteCredentials(_) => admin.alter_credentials(&entries.revoked_passwords).await,
+        Api::DeleteGrants | Api::DeleteDenials => {
+            let filters = Vec::from_iter(entries.acls.iter().map(AclFilter::only));
+            admin.delete_acls(&filters).await
+        }
+        Api::DeleteQuotas => {
+            let called = admin.alter_quotas(&entries.quotas, mode).await;
+            called.map(|outcomes| shared_outcome(outcomes, batch.len()))
+        }
+        Api::Claim | Api::Release => {
+            let change = ConfigChange {
+                resource: claims::resource(),
+                values: entries.claims,
+            };
+            let called = admin.alter_configs(&[change], mode).await;
+            called.map(|outcomes| shared_outcome(outcomes, batch.len()))
+        }
     };
     separate(called).map_err(|error| {
         if error.is_unreachable() {
@@ -217,6 +302,11 @@ async fn send_batch(
             Refusal::new(ErrorCode::InvalidRequest, error.to_string())
         }
     })?
+}
+
+/// The outcomes of changes that share the entries of a request: all fail if any entry does.
+fn shared_outcome(outcomes: Vec<Outcome>, changes: usize) -> Vec<Outcome> {
+    vec![outcomes.into_iter().collect(); changes]
 }
 
 /// Derives the salted SCRAM credentials. A plan sets only declared passwords, so the result is

@@ -72,8 +72,12 @@ macro_rules! node_keys {
     /// The path under which a proxy serves the console, such as `/kafka`.
     "console.base.path" console_base_path: String = "", Any, ReadOnly, Own;
     /// A YAML file with topics, groups, users, ACLs, quotas and schemas, which a broker creates or
-    /// updates at startup.
+    /// updates when it starts, and whenever the file changes.
     "declared.resources.file" declared_resources_file: String = "", Any, ReadOnly, Own;
+    /// Whether the passwords, ACLs and quotas that this file has created are deleted when they leave
+    /// it.
+    "declared.resources.revoke.enable"
+        declared_resources_revoke_enable: bool = "false", Any, ReadOnly, Own;
     /// How long a starting broker without partitions waits for the other brokers that declared topics
     /// need. It then serves clients, and creates these topics when enough brokers have joined.
     "declared.resources.wait.ms"

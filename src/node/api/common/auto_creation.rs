@@ -44,7 +44,7 @@ async fn create_and_wait(ctx: &RequestContext, names: &[&str]) -> Option<()> {
     let is_single = is_single_broker(&ctx.node, ctx.image(), &options.config);
     let release = ctx.image().features.release();
     let topics = names.iter().map(|name| {
-        let declared = ctx.broker.declared_topics.get(*name).cloned();
+        let declared = ctx.broker.declared_topics.read().get(*name).cloned();
         declared.unwrap_or_else(|| match ctx.image().owner_of(name) {
             Some(Owner::SchemaRegistry) => new_schemas_topic(&options.config, release, is_single),
             _ => new_topic(&options.config, release, is_single, name),

@@ -141,7 +141,7 @@ pub struct BrokerServices {
     pub streams_upgrade: tokio::sync::Mutex<()>,
     /// The declared topics by name. When one of them is created automatically, it gets its declared
     /// settings instead of the defaults.
-    pub declared_topics: HashMap<String, CreatableTopic>,
+    pub declared_topics: parking_lot::RwLock<HashMap<String, CreatableTopic>>,
     pub client_metrics: Arc<ClientMetrics>,
 }
 

@@ -2,6 +2,7 @@
 
 use std::io;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 use tokio::sync::Mutex;
@@ -137,6 +138,10 @@ impl History {
         }
         if let Some(broker) = node.broker.get() {
             super::registry::collect(out, &broker.registry);
+            let is_unreachable = node.unreachable.lock().is_some();
+            out.add(Metric::Unreachable, &[], i64::from(is_unreachable));
+            let is_unapplied = node.has_unapplied_resources.load(Ordering::Relaxed);
+            out.add(Metric::UnappliedResources, &[], i64::from(is_unapplied));
         }
         let broker = node.broker.get().map(|it| &it.node);
         if broker.is_some() && image.is_alive(node.id) {

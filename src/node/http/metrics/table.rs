@@ -243,6 +243,10 @@ metrics! {
     "Replicas of a broker" {
         /// 1 for a broker that serves clients, with the address that it advertises first.
         BrokerInfo: Gauge "kafka_broker_info" [id, address];
+        /// 1 while the other brokers cannot connect to this one, and otherwise 0.
+        Unreachable: Gauge "barnabas_broker_unreachable";
+        /// 1 while the file of declared resources has a mistake or is refused in part, and otherwise 0.
+        UnappliedResources: Gauge "barnabas_declared_resources_unapplied";
         /// Replicas on this node.
         Replicas: Gauge "kafka_server_replicamanager_partitioncount";
         /// Replicas without a usable log.

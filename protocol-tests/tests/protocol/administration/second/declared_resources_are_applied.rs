@@ -1,21 +1,24 @@
-//! Topics, users, ACLs and quotas from a file or from KAFKA_CREATE_TOPICS, at the start of nodes and
-//! with `barnabas apply`.
+//! Topics, users, ACLs and quotas from a file or from KAFKA_CREATE_TOPICS, at the start of nodes,
+//! while they run, and with `barnabas apply`.
 
 use std::collections::BTreeSet;
 use std::fs;
 use std::process::Command;
 
-use kafka_protocol::messages::MetadataRequest;
+use kafka_protocol::messages::incremental_alter_configs_request::{
+    AlterConfigsResource, AlterableConfig,
+};
+use kafka_protocol::messages::{IncrementalAlterConfigsRequest, MetadataRequest};
 use protocol_tests::acls::{self, AUTHORIZER, prepare_cluster};
 use protocol_tests::built_in_tools::run_built_in_tool;
 use protocol_tests::cluster::{Cluster, QUICK_FAILOVER, Roles};
 use protocol_tests::dev::DevCluster;
 use protocol_tests::health::HttpServer;
 use protocol_tests::log_dirs::{files_below, utf8, with_suffix};
-use protocol_tests::process::{Output, run};
+use protocol_tests::process::{Output, RunningProgram, run};
 use protocol_tests::stock::ToolOutput;
 use protocol_tests::wait::LIMIT;
-use protocol_tests::wire::{Connection, metadata};
+use protocol_tests::wire::{Connection, metadata, str_bytes};
 use protocol_tests::{Broker, BrokerKind, skip_unless_barnabas, topics};
 
 const SHOP: &str = "
@@ -188,6 +191,115 @@ fn a_secured_node_starts_with_its_resources_and_later_adjusts_them() {
     ];
     assert_contains(&log, &kept);
     assert!(!log.contains("-secret"), "{log}");
+}
+
+#[test]
+fn a_running_broker_revokes_only_what_its_file_has_created() {
+    skip_unless_barnabas!();
+    const ADMIN: &str = "users:\n  admin: {password: 007}\n";
+    let mut node = prepare_secured_node();
+    node.set_option("declared.resources.revoke.enable", "true");
+    declare(&mut node, ADMIN);
+    node.restart();
+    let run_tool = |line: &str| {
+        let words = Vec::from_iter(line.split(' '));
+        tool(&node, true, &words).expect_success().stdout
+    };
+    run_tool("configs --alter --user ann --add-config SCRAM-SHA-512=[password=of-ann]");
+    run_tool("configs --alter --user billing --add-config consumer_byte_rate=5000000");
+    for user in ["ann", "billing"] {
+        run_tool(&format!(
+            "acls --add --allow-principal User:{user} --operation Read --topic orders"
+        ));
+    }
+
+    // The file repeats one of these ACLs, which thereby does not become its own.
+    write(&node, "resources.yaml", SHOP);
+    let billing = ["SCRAM-SHA-512", "billing", "first-secret"];
+    node.wait_until("the file is applied", || {
+        run_tool("acls --list").contains("operation=WRITE")
+    });
+    produce(&node, billing, "orders").expect_success();
+    let options = format!(
+        "-b {} -C -t orders -u -E -Xsecurity.protocol=SASL_PLAINTEXT \
+         -Xsasl.mechanism=SCRAM-SHA-512 -Xsasl.username=billing -Xsasl.password=first-secret",
+        node.bootstrap()
+    );
+    let reader = RunningProgram::start("kcat", Command::new("kcat").args(options.split(' ')));
+    reader.wait_for_line(0, |line| line == "record", LIMIT);
+
+    write(&node, "resources.yaml", ADMIN);
+    node.wait_for_log("closed the connections of a revoked user");
+    node.wait_for_log("Failed authentication");
+    let acls = run_tool("acls --list");
+    assert_contains(&acls, &["User:ann", "User:billing, host=*, operation=READ"]);
+    assert!(!acls.contains("WRITE"), "{acls}");
+    let users = run_tool("configs --describe --entity-type users");
+    assert_contains(&users, &["'ann'", "'admin'", "consumer_byte_rate"]);
+    assert!(!users.contains("producer_byte_rate"), "{users}");
+    assert_eq!(users.matches("'billing'").count(), 1, "{users}");
+    assert_eq!(run_tool("topics --list"), "audit\norders\n");
+}
+
+#[test]
+fn turning_revocation_on_adopts_what_is_declared() {
+    skip_unless_barnabas!();
+    let mut node = prepare_secured_node();
+    declare(&mut node, SHOP);
+    node.restart();
+    node.stop();
+    node.set_option("declared.resources.revoke.enable", "true");
+    node.restart();
+    node.stop();
+    declare(&mut node, "users: {admin: {password: 007}}");
+    node.restart();
+    let output = tool(
+        &node,
+        true,
+        &["configs", "--describe", "--entity-type", "users"],
+    );
+    let users = output.expect_success().stdout;
+    assert!(!users.contains("billing"), "{users}");
+    let acls = tool(&node, true, &["acls", "--list"]).expect_success();
+    assert!(!acls.stdout.contains("billing"), "{}", acls.stdout);
+}
+
+#[test]
+fn no_client_can_claim_a_resource_for_the_file() {
+    skip_unless_barnabas!();
+    let node = Broker::start();
+    let claim = AlterableConfig::default()
+        .with_name(str_bytes("barnabas.declared password 2 admin"))
+        .with_value(Some(str_bytes("")));
+    let resource = AlterConfigsResource::default()
+        .with_resource_type(2)
+        .with_resource_name(str_bytes("__cluster_metadata"))
+        .with_configs(vec![claim]);
+    let request = IncrementalAlterConfigsRequest::default().with_resources(vec![resource]);
+    let response = Connection::open(&node).call(1, &request);
+    assert_ne!(response.responses[0].error_code, 0);
+}
+
+#[test]
+fn a_wrong_file_changes_nothing_and_stops_no_node_that_has_run() {
+    skip_unless_barnabas!();
+    let mut node = Broker::prepare(&[]);
+    let server = HttpServer::enable(&mut node);
+    declare(&mut node, "topics: {first: }");
+    node.restart();
+    let wrong = "topics: {second: , third: {config: {retention.ms: 7d}}}";
+    write(&node, "resources.yaml", wrong);
+    node.wait_for_log("Invalid value 7d");
+    server.wait_for("/metrics", "\nbarnabas_declared_resources_unapplied 1");
+    node.stop();
+    node.restart();
+    node.wait_for_log("the broker starts without the file");
+    let topics = || tool(&node, false, &["topics", "--list"]).stdout;
+    assert_eq!(topics(), "first\n");
+
+    write(&node, "resources.yaml", &wrong.replace("7d", "604800000"));
+    server.wait_for("/metrics", "\nbarnabas_declared_resources_unapplied 0");
+    assert_eq!(topics(), "first\nsecond\nthird\n");
 }
 
 #[test]

@@ -57,7 +57,7 @@ pub(crate) fn describe_topics(resources: &Resources) -> Vec<String> {
 }
 
 pub(crate) fn parse(text: &str) -> Result<Resources, Vec<String>> {
-    super::parse(text, Path::new("f"), None)
+    super::parse(text, Path::new("f"), None, &super::read_text)
 }
 
 fn read_bytes(bytes: &[u8]) -> Result<Resources, Vec<String>> {
@@ -272,7 +272,8 @@ acls: []
         (31, "'acls' is unknown"),
     ];
     for text in [file.to_owned(), file.replace('\n', "\r\n")] {
-        let mistakes = super::parse(&text, Path::new("f"), Some(node)).unwrap_err();
+        let mistakes =
+            super::parse(&text, Path::new("f"), Some(node), &super::read_text).unwrap_err();
         assert_mistakes(&mistakes, &expected);
     }
 }
@@ -295,7 +296,7 @@ fn what_could_never_take_effect_is_a_mistake() {
         refuses_acls: false,
     };
     let file = "topics:\n  a: {replicas: 1}\n  b:\n";
-    let mistakes = super::parse(file, Path::new("f"), Some(node)).unwrap_err();
+    let mistakes = super::parse(file, Path::new("f"), Some(node), &super::read_text).unwrap_err();
     assert_mistakes(&mistakes, &[(3, "default.replication.factor applies")]);
 }
 

@@ -16,15 +16,16 @@ mod schemas;
 mod topics;
 mod users;
 
+use std::cell::RefCell;
 use std::io;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use self::fields::Fields;
 use super::mistakes::Mistakes;
 use super::resources::Resources;
 use super::yaml;
 use barnabas_config::{BrokerConfig, encoding};
-use barnabas_os::disk::Disk;
+use barnabas_os::disk::{Disk, FileVersion};
 
 /// The largest file, which has room for 10,000 topics with several options each.
 const FILE_BYTES_MAX: u64 = 2 << 20;
@@ -37,14 +38,61 @@ pub struct LocalNode<'a> {
     pub refuses_acls: bool,
 }
 
-/// Reads a file and the passwords that it refers to. An error has one message for each mistake.
-pub fn read(path: &Path, node: Option<LocalNode<'_>>) -> Result<Resources, Vec<String>> {
-    let text = read_text(path, FILE_BYTES_MAX);
-    let text = text.map_err(|why| vec![format!("{} {why}", path.display())])?;
-    parse(&text, path, node)
+/// The files that a reading has used or missed, as they were just before it.
+#[derive(Debug, Default)]
+pub struct FileVersions(Vec<(PathBuf, Option<FileVersion>)>);
+
+impl FileVersions {
+    /// Blocks on the file system.
+    pub fn have_changed(&self) -> bool {
+        let mut files = self.0.iter();
+        files.any(|(path, version)| Disk.file_version(path).ok() != *version)
+    }
 }
 
-fn parse(text: &str, path: &Path, node: Option<LocalNode<'_>>) -> Result<Resources, Vec<String>> {
+/// Reads a file and the passwords that it refers to. An error has one message for each mistake.
+pub fn read(path: &Path, node: Option<LocalNode<'_>>) -> Result<Resources, Vec<String>> {
+    read_with(path, node, &read_text)
+}
+
+/// Like [`read`], and also returns what shows later whether the result is outdated.
+pub fn read_with_versions(
+    path: &Path,
+    node: LocalNode<'_>,
+) -> (Result<Resources, Vec<String>>, FileVersions) {
+    let versions = RefCell::new(Vec::new());
+    let read = read_with(path, Some(node), &|path, max_bytes| {
+        let version = Disk.file_version(path).ok();
+        versions.borrow_mut().push((path.to_owned(), version));
+        read_text(path, max_bytes)
+    });
+    (read, FileVersions(versions.into_inner()))
+}
+
+/// Returns the text of a file, up to a number of bytes.
+type ReadText<'a> = &'a dyn Fn(&Path, u64) -> Result<String, String>;
+
+fn read_with(
+    path: &Path,
+    node: Option<LocalNode<'_>>,
+    read_text: ReadText<'_>,
+) -> Result<Resources, Vec<String>> {
+    let name = path.display();
+    let text = read_text(path, FILE_BYTES_MAX).map_err(|why| vec![format!("{name} {why}")])?;
+    // A shell empties a file long before the program whose output it gets has written any.
+    if text.is_empty() && node.is_some_and(|it| it.config.declared_resources_revoke_enable) {
+        let remedy = "to revoke all that it has declared, write {} into it";
+        return Err(vec![format!("{name} is empty; {remedy}")]);
+    }
+    parse(&text, path, node, read_text)
+}
+
+fn parse(
+    text: &str,
+    path: &Path,
+    node: Option<LocalNode<'_>>,
+    read_text: ReadText<'_>,
+) -> Result<Resources, Vec<String>> {
     let mistakes = &mut Mistakes::default();
     let mut resources = Resources {
         source: path.display().to_string(),

@@ -1,0 +1,182 @@
+//! Follows the file of declared resources, and the files that it names, while the broker runs.
+//!
+//! The file is applied when it has changed, and again while any part of it fails. It is not applied
+//! when the cluster changes: brokers get a new file at different times, and would undo each other's
+//! work. A file with a mistake changes nothing.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::{Duration, Instant};
+
+use super::declared::{self, Source};
+use super::parts::NodeParts;
+use super::registry;
+use barnabas_admin::declared::file::FileVersions;
+use barnabas_admin::declared::resources::Resources;
+use barnabas_api_common::context::BrokerServices;
+use barnabas_base::logging::info;
+use barnabas_client::ControllerRoute;
+use barnabas_http::NodeView;
+use barnabas_metadata::claims;
+use barnabas_metadata::image::MetadataImage;
+use barnabas_os::{clock, tasks};
+use barnabas_security::principal::Principal;
+use barnabas_security::scram::Mechanism;
+
+const LOGGER: &str = "barnabas::server::declared";
+
+const CHECK_INTERVAL: Duration = Duration::from_secs(5);
+/// How long the files must stay as they were read. Half of a file could revoke the other half.
+const SETTLING_TIME: Duration = Duration::from_secs(1);
+const RETRY_INTERVAL: Duration = Duration::from_secs(30);
+
+/// Follows the file until the node stops. `versions` are those that the start has read.
+pub(super) fn start(node: &NodeParts, route: &ControllerRoute, versions: FileVersions) {
+    let Some(broker) = node.view.broker.get().cloned() else {
+        return;
+    };
+    if node
+        .options
+        .startup_config()
+        .declared_resources_revoke_enable
+    {
+        let disconnect = disconnect_revoked_users(broker.clone(), node.view.clone());
+        node.tasks.spawn_until_stopped("revoked-users", disconnect);
+    }
+    let follower = FileFollower {
+        broker,
+        route: route.clone(),
+        view: node.view.clone(),
+        has_authorizer: node.authorizer.is_some(),
+        versions: Arc::new(versions),
+        retry_at: clock::now() + RETRY_INTERVAL,
+        problems: Vec::new(),
+    };
+    let following = Box::pin(follower.run());
+    node.tasks.spawn_until_stopped("declared-file", following);
+}
+
+struct FileFollower {
+    broker: Arc<BrokerServices>,
+    route: ControllerRoute,
+    view: Arc<NodeView>,
+    has_authorizer: bool,
+    /// The files as they were last read.
+    versions: Arc<FileVersions>,
+    retry_at: Instant,
+    /// The mistakes or refusals of the last attempt, which are in the log.
+    problems: Vec<String>,
+}
+
+impl FileFollower {
+    async fn run(mut self) {
+        loop {
+            clock::sleep(CHECK_INTERVAL).await;
+            let is_unapplied = self.view.has_unapplied_resources.load(Ordering::Relaxed);
+            let is_retry_due = is_unapplied && clock::now() >= self.retry_at;
+            if !(is_retry_due || self.have_files_changed().await) {
+                continue;
+            }
+            let Some(read) = self.read_settled_files().await else {
+                return;
+            };
+            let (is_applied, problems) = match read {
+                Ok(resources) => self.apply(Arc::new(resources)).await,
+                Err(mistakes) => (false, mistakes),
+            };
+            if problems != self.problems {
+                declared::log_errors(&problems);
+            }
+            self.problems = problems;
+            let flag = &self.view.has_unapplied_resources;
+            flag.store(!is_applied, Ordering::Relaxed);
+            self.retry_at = clock::now() + RETRY_INTERVAL;
+        }
+    }
+
+    async fn have_files_changed(&self) -> bool {
+        let versions = self.versions.clone();
+        let compared = tasks::spawn_blocking(move || versions.have_changed());
+        compared.await.unwrap_or(false)
+    }
+
+    /// Returns the resources or the mistakes; `None` if the node stops.
+    async fn read_settled_files(&mut self) -> Option<Result<Resources, Vec<String>>> {
+        loop {
+            let options = self.broker.node.options.clone();
+            let has_authorizer = self.has_authorizer;
+            let read = move || declared::read_file(options.startup_config(), has_authorizer);
+            let (read, versions) = tasks::spawn_blocking(read).await.ok()?;
+            self.versions = Arc::new(versions);
+            clock::sleep(SETTLING_TIME).await;
+            if !self.have_files_changed().await {
+                return Some(read);
+            }
+        }
+    }
+
+    /// Returns whether all changes were made, and the refusals for the log.
+    async fn apply(&self, resources: Arc<Resources>) -> (bool, Vec<String>) {
+        let topics = declared::creatable_topics(&resources);
+        self.broker.declared_topics.write().extend(topics);
+        let mut source = Source::of_file(&self.broker.node, &self.route, resources.clone());
+        let Ok((plan, failures)) = source.apply(|_| true).await else {
+            return (false, Vec::new());
+        };
+        if self.problems.is_empty() || failures.is_empty() {
+            source.log_plan(&plan);
+        }
+        let mut problems = source.describe(&failures);
+        if !resources.schemas.is_empty() {
+            problems.extend(registry::apply_declared(&self.broker.registry, &resources).await);
+        }
+        (failures.is_empty() && problems.is_empty(), problems)
+    }
+}
+
+/// Closes the connections of the users whose passwords any broker has revoked. As in Kafka, their
+/// sessions would otherwise last, with all rights that they have from other ACLs.
+async fn disconnect_revoked_users(broker: Arc<BrokerServices>, view: Arc<NodeView>) {
+    let mut metadata = broker.node.metadata.clone();
+    let resource = claims::resource();
+    let mut known = None;
+    let mut claimed_users = BTreeSet::new();
+    loop {
+        let image = metadata.borrow_and_update().image.clone();
+        let options = image.configs.options_of(&resource).cloned();
+        if options.as_ref().map(Arc::as_ptr) != known.as_ref().map(Arc::as_ptr) {
+            known = options;
+            let all = claims::of_image(&image);
+            let users = all.iter().filter_map(|it| claims::user_of(it));
+            let former = std::mem::replace(&mut claimed_users, users.map(str::to_owned).collect());
+            let released = former.difference(&claimed_users);
+            for user in released.filter(|it| !has_password(&image, it)) {
+                disconnect(&view, user);
+            }
+        }
+        drop(image);
+        if metadata.changed().await.is_err() {
+            return;
+        }
+    }
+}
+
+fn has_password(image: &MetadataImage, user: &str) -> bool {
+    let mut mechanisms = Mechanism::ALL.into_iter();
+    mechanisms.any(|it| image.scram.contains(user, it as i8))
+}
+
+fn disconnect(view: &NodeView, user: &str) {
+    let principal = Principal::user(user.to_owned());
+    let listeners = view.listeners.lock().clone();
+    let sessions = listeners.iter().flat_map(|it| it.sessions());
+    let own = sessions.filter(|session| session.principal == principal);
+    let connections = own.filter(|session| session.end.abort()).count();
+    if connections > 0 {
+        info!(
+            user,
+            connections, "closed the connections of a revoked user"
+        );
+    }
+}
