@@ -1,6 +1,17 @@
 # Three nodes, each a broker and a controller, for Kubernetes 1.28 or newer: see docs/deploy/kubernetes.md.
-# Clients in the same Kubernetes cluster use the bootstrap server barnabas.NAMESPACE.svc:9092.
+# Clients in the same Kubernetes cluster use the bootstrap server barnabas-bootstrap.NAMESPACE.svc:9092.
 
+# It leaves out the pods that cannot answer, such as those of a dead machine.
+apiVersion: v1
+kind: Service
+metadata:
+  name: barnabas-bootstrap
+spec:
+  selector:
+    app.kubernetes.io/name: barnabas
+  ports:
+    - { name: clients, port: 9092 }
+---
 apiVersion: v1
 kind: Service
 metadata:
@@ -119,7 +130,7 @@ spec:
             terminationGracePeriodSeconds: 30
           # Updates and drains go on when a pod is ready, so it must have caught up by then.
           readinessProbe:
-            httpGet: { path: "/readyz?synced", port: http }
+            httpGet: { path: "/can-serve?synced", port: http }
             timeoutSeconds: 5
             periodSeconds: 5
           # A rolling update ignores the disruption budget, and begins even while another pod is down.

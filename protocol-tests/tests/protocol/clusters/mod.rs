@@ -7,6 +7,7 @@ mod set_up_calls_wait_for_all_brokers;
 
 #[cfg(feature = "later-tiers")]
 mod second {
+    mod a_cluster_can_be_left_alone;
     mod a_second_cluster_stops;
     mod balance_moves_replicas;
     mod brokers_are_fenced_only_on_proof;

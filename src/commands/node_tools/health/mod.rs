@@ -21,6 +21,8 @@ use barnabas_os::{clock, net};
 use barnabas_settings::{Shortcuts, StartArgs, parse_override};
 use barnabas_tool_support::output::print_failure;
 
+/// Names the properties file of the node, in place of `--config`.
+const CONFIG_VARIABLE: &str = "BARNABAS_HEALTH_CONFIG";
 /// The delay between two attempts of `--wait`.
 const RETRY_DELAY: Duration = Duration::from_millis(250);
 /// The time after which `--wait` first prints why it waits, and the least time between such reports.
@@ -53,6 +55,7 @@ pub struct HealthArgs {
 #[group(id = "of_options")]
 struct NodeArgs {
     /// The properties file of the node. Without one, KAFKA_* variables and the defaults apply.
+    /// [default: $BARNABAS_HEALTH_CONFIG]
     #[arg(long, value_name = "FILE")]
     config: Option<PathBuf>,
     /// An option that the node was started with; can be repeated. All options are then read as by
@@ -153,7 +156,12 @@ impl HealthArgs {
     /// The options of the node; `None` if its address is given.
     fn read_options(&self) -> Result<Option<BrokerConfig>, String> {
         let node = &self.node;
-        match &node.config {
+        let of_variable = std::env::var_os(CONFIG_VARIABLE).filter(|it| !it.is_empty());
+        let file = node
+            .config
+            .clone()
+            .or_else(|| of_variable.map(PathBuf::from));
+        match &file {
             _ if self.address.is_some() => Ok(None),
             Some(file) if node.overrides.is_empty() && self.shortcuts == Shortcuts::default() => {
                 barnabas_settings::load_file(file).map(Some)
@@ -161,7 +169,7 @@ impl HealthArgs {
             Some(_) | None => self
                 .shortcuts
                 .load_config(&StartArgs {
-                    config: node.config.clone(),
+                    config: file.clone(),
                     overrides: node.overrides.clone(),
                     ..StartArgs::default()
                 })

@@ -35,6 +35,24 @@ pub(crate) struct ReadinessCheck {
     catch_up: CatchUp,
 }
 
+/// Why a node is not ready.
+#[derive(Default)]
+struct Obstacles {
+    /// What keeps it from answering clients.
+    reasons: Vec<String>,
+    /// What only keeps it from storing records.
+    full_disks: Vec<String>,
+}
+
+impl Obstacles {
+    fn of(reason: String) -> Self {
+        Self {
+            reasons: vec![reason],
+            ..Self::default()
+        }
+    }
+}
+
 impl ReadinessCheck {
     pub(crate) fn new() -> Self {
         Self {
@@ -45,34 +63,60 @@ impl ReadinessCheck {
 
     /// With `needs_sync`, a broker's replicas must also have caught up since its start, and a
     /// controller must not have lost its vote.
-    pub(crate) async fn answer(&self, node: &NodeView, needs_sync: bool) -> Answer {
-        let mut reasons = self.reasons(node).await;
-        if needs_sync
-            && reasons.is_empty()
-            && let Some(quorum) = node.quorum.get()
-        {
-            let image = quorum.image().borrow().image.clone();
-            reasons.extend(
-                self.catch_up
-                    .reason(&image, node.id)
-                    .filter(|_| node.roles.broker),
-            );
-            if node.roles.controller && quorum.has_lost_its_vote() {
-                reasons.push(
-                    "not voting: the quorum knows this controller by its former disk; remove the \
-                     voter and add it again"
-                        .to_owned(),
-                );
-            }
+    pub(crate) async fn ready(&self, node: &NodeView, needs_sync: bool) -> Answer {
+        let Obstacles {
+            mut reasons,
+            full_disks,
+        } = self.obstacles(node).await;
+        reasons.extend(full_disks);
+        if needs_sync && reasons.is_empty() {
+            reasons = self.reasons_of_sync(node);
         }
         Answer::unless(Question::Ready, reasons)
     }
 
+    /// Like [`Self::ready`], except that a full disk alone is no reason, since reads go on.
+    ///
+    /// With `needs_sync`, the answer also paces restarts. A full node that has fallen behind then
+    /// says no, so that no other node is stopped. It does so only while another broker is in sync
+    /// everywhere: that one says yes, so a cluster whose disks are all full keeps a node in service.
+    pub(crate) async fn can_serve(&self, node: &NodeView, needs_sync: bool) -> Answer {
+        let Obstacles {
+            mut reasons,
+            full_disks,
+        } = self.obstacles(node).await;
+        if needs_sync && reasons.is_empty() {
+            if full_disks.is_empty() {
+                reasons = self.reasons_of_sync(node);
+            } else if is_behind_another_broker(node) {
+                reasons = full_disks;
+            }
+        }
+        Answer::unless(Question::CanServe, reasons)
+    }
+
+    fn reasons_of_sync(&self, node: &NodeView) -> Vec<String> {
+        let Some(quorum) = node.quorum.get() else {
+            return Vec::new();
+        };
+        let image = quorum.image().borrow().image.clone();
+        let behind = self.catch_up.reason(&image, node.id);
+        let mut reasons = Vec::from_iter(behind.filter(|_| node.roles.broker));
+        if node.roles.controller && quorum.has_lost_its_vote() {
+            reasons.push(
+                "not voting: the quorum knows this controller by its former disk; remove the \
+                 voter and add it again"
+                    .to_owned(),
+            );
+        }
+        reasons
+    }
+
     /// All reasons why the node is not ready, apart from those of `needs_sync`.
-    async fn reasons(&self, node: &NodeView) -> Vec<String> {
+    async fn obstacles(&self, node: &NodeView) -> Obstacles {
         let quorum = match running_quorum(node) {
             Ok(quorum) => quorum,
-            Err(reason) => return vec![reason],
+            Err(reason) => return Obstacles::of(reason),
         };
         let of_role = if node.roles.broker {
             broker_state(node, quorum)
@@ -80,6 +124,8 @@ impl ReadinessCheck {
             controller_state(node, quorum)
         };
         let mut reasons = Vec::from_iter(missing_controller(quorum).into_iter().chain(of_role));
+        let unreachable = node.unreachable.lock().clone();
+        reasons.extend(unreachable.map(|why| format!("unreachable: {why}")));
         reasons.extend(quorum.rival_leader().map(|leader| {
             format!(
                 "no quorum: the node is the only voter of its own cluster, but controller {leader} \
@@ -95,15 +141,19 @@ impl ReadinessCheck {
         );
         let metadata_dir = quorum.data_directory().into();
         let replicas = node.replicas.get().cloned();
-        reasons.extend(self.check_directories(metadata_dir, replicas).await);
-        reasons
+        let of_directories = self.check_directories(metadata_dir, replicas).await;
+        reasons.extend(of_directories.reasons);
+        Obstacles {
+            reasons,
+            ..of_directories
+        }
     }
 
     async fn check_directories(
         &self,
         metadata_dir: PathBuf,
         replicas: Option<Arc<ReplicaManager>>,
-    ) -> Vec<String> {
+    ) -> Obstacles {
         let check = async {
             let permit = self.disk_access.clone().acquire_owned().await;
             let check = async move {
@@ -113,8 +163,8 @@ impl ReadinessCheck {
             tasks::run_on_own_thread("readiness", check).await
         };
         match clock::timeout(DISK_TIMEOUT, check).await {
-            Ok(Ok(reasons)) => reasons,
-            Ok(Err(_)) | Err(_) => vec!["disk: a log directory does not respond".to_owned()],
+            Ok(Ok(found)) => found,
+            Ok(Err(_)) | Err(_) => Obstacles::of("disk: a log directory does not respond".into()),
         }
     }
 }
@@ -215,30 +265,44 @@ fn metadata_lag(node: &NodeView, quorum: &QuorumView, end_offset: i64) -> Option
     })
 }
 
-/// A reason for each directory that has failed or is full. Blocks on the file systems.
-fn unusable_directories(metadata_dir: &Path, dirs: Option<&LogDirs>) -> Vec<String> {
+/// The directories that have failed or are full. Blocks on the file systems.
+fn unusable_directories(metadata_dir: &Path, dirs: Option<&LogDirs>) -> Obstacles {
     let (paths, online) = dirs.map(|it| (it.paths(), it.dirs())).unwrap_or_default();
-    let is_full = || {
-        Disk.space(metadata_dir)
-            .is_ok_and(|it| it.usable < FREE_BYTES_MIN)
+    let mut found = Obstacles::default();
+    for path in paths.iter() {
+        let describe = |state: &str| format!("disk: the log directory {} {state}", path.display());
+        let dir = online.iter().find(|dir| dir.path() == path);
+        match dir.map(|it| it.space()) {
+            None => found.reasons.push(describe("has failed")),
+            Some(Err(fault)) => {
+                let state = format!("cannot be read: {fault}");
+                found.reasons.push(describe(&state));
+            }
+            Some(Ok(space)) if space.usable < FREE_BYTES_MIN => {
+                found.full_disks.push(describe("is full"));
+            }
+            Some(Ok(_)) => {}
+        }
+    }
+    let is_separate = !paths.iter().any(|it| it == metadata_dir);
+    let space = || Disk.space(metadata_dir);
+    if is_separate && space().is_ok_and(|it| it.usable < FREE_BYTES_MIN) {
+        let path = metadata_dir.display();
+        let reason = format!("disk: the metadata directory {path} is full");
+        found.full_disks.push(reason);
+    }
+    found
+}
+
+/// Whether this broker has a replica that is out of sync, while another active one has none.
+fn is_behind_another_broker(node: &NodeView) -> bool {
+    let Some(quorum) = node.quorum.get() else {
+        return false;
     };
-    let of_metadata = (!paths.iter().any(|it| it == metadata_dir) && is_full()).then(|| {
-        format!(
-            "disk: the metadata directory {} is full",
-            metadata_dir.display()
-        )
-    });
-    let reasons = paths.iter().filter_map(|path| {
-        let state = match online.iter().find(|dir| dir.path() == path) {
-            None => "has failed".to_owned(),
-            Some(dir) => match dir.space() {
-                Ok(space) if space.usable >= FREE_BYTES_MIN => return None,
-                Ok(_) => "is full".to_owned(),
-                Err(fault) => format!("cannot be read: {fault}"),
-            },
-        };
-        let path = path.display();
-        Some(format!("disk: the log directory {path} {state}"))
-    });
-    reasons.chain(of_metadata).collect()
+    let image = quorum.image().borrow().image.clone();
+    let is_in_sync = |id| {
+        let mut partitions = image.partitions_on_broker(id).map(|it| it.registration);
+        partitions.all(|it| it.isr.contains(&id) || it.adding.contains(&id))
+    };
+    !is_in_sync(node.id) && image.alive_brokers().any(|it| is_in_sync(it.id))
 }
