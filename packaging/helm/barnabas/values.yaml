@@ -6,8 +6,18 @@ image:
   repository: barnabas
   # The default is the chart's appVersion.
   tag: ""
+  # Such as sha256:0123…, which then decides in place of the tag.
+  digest: ""
   pullPolicy: IfNotPresent
   pullSecrets: []
+
+# The name of the StatefulSet and its services. The default is the release name, with -barnabas unless it has that.
+# It cannot change later.
+fullnameOverride: ""
+# Such as cluster.local. Brokers then advertise full names, which also resolve for clients without a pod's search list.
+clusterDomain: ""
+# As a subchart, this chart follows global.imageRegistry, imagePullSecrets, storageClass and defaultStorageClass.
+ignoreGlobal: false
 
 # Nodes that are both broker and controller: 1 for tests, 3 or 5 for production. It cannot change later.
 nodes: 3
@@ -19,7 +29,8 @@ clusterId: ""
 # Broker options, such as `log.flush.interval.messages: 1`. Helm rounds numbers with more than 15 digits, so quote them.
 config: {}
 
-# Declared resources, in the format of docs/develop/resources.md. Removing an entry deletes and revokes nothing.
+# Declared resources, in the format of docs/develop/resources.md. They apply without a restart.
+# A user, ACL or quota that leaves these values is revoked. Topics and schemas are never deleted.
 topics: {}
 groups: {}
 quotas: []
@@ -38,6 +49,11 @@ persistence:
 tls:
   # A Secret with tls.crt, tls.key and ca.crt. It turns on TLS for all listeners, the registry and the console.
   secret: ""
+  # The authorities to trust in place of ca.crt, such as a bundle of trust-manager. Name a ConfigMap or a Secret.
+  trust:
+    configMap: ""
+    secret: ""
+    key: ca.crt
 
 auth:
   # A Secret with passwords under the keys node and admin. It turns on SASL and ACLs.
@@ -52,6 +68,16 @@ zones:
 
 # Whether a pod stays pending rather than share a machine with another.
 requireSeparateMachines: false
+# Further rules for the scheduler. The chart adds its own for separate machines.
+affinity: {}
+
+networkPolicy:
+  # Admits only the nodes, the chart's own jobs, outside clients on port 9094, and the sources below.
+  enabled: false
+  # Who reaches the brokers, the registry and the console. The default is all pods of the namespace.
+  clients: [{ podSelector: {} }]
+  # Who reaches the metrics and health checks on port 9404.
+  monitoring: [{ podSelector: {} }]
 
 external:
   # NodePort or LoadBalancer gives each broker a service for clients outside Kubernetes.
@@ -60,6 +86,8 @@ external:
   host: ""
   # Broker N gets this node port plus N.
   firstNodePort: 31092
+  # Adds a service that leads to any broker that can answer. Its {id} is `bootstrap`, and its node port one below the first.
+  bootstrap: false
   # {id} works in these values too.
   annotations: {}
   loadBalancerSourceRanges: []
@@ -109,8 +137,9 @@ stopWaitSeconds: 120
 # Kubernetes before 1.34 ignore it, so clients can stall there for as long as those caches last.
 minReadySeconds: 30
 
-# Most of this memory is for the page cache. Without a CPU limit, a node gets two worker threads for each requested
-# core, and at least four. node.worker.threads in `config` overrides that.
+# Most of this memory is for the page cache. Without a memory limit, the request decides how much a node lets clients
+# store. Without a CPU limit, it gets two worker threads for each requested core, and at least four.
+# node.memory.bytes and node.worker.threads in `config` override these.
 resources:
   requests: { cpu: 250m, memory: 1Gi }
 
@@ -123,8 +152,13 @@ podSecurityContext:
   seccompProfile: { type: RuntimeDefault }
 
 serviceAccountAnnotations: {}
+# For all pods, including those of the hooks and the test.
 podAnnotations: {}
 podLabels: {}
+# Overrides for the pods of the hooks and the test. They must end, so turn off a mesh's classic sidecar here.
+hooks:
+  podAnnotations: {}
+  podLabels: {}
 nodeSelector: {}
 tolerations: []
 priorityClassName: ""

@@ -1,6 +1,7 @@
 //! Connects a tool to the cluster that its options name.
 
 use std::collections::HashMap;
+use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -16,6 +17,8 @@ use barnabas_config::ConfigError;
 use barnabas_config::listeners::SecurityProtocol;
 use barnabas_config::sasl::SaslOptions;
 use barnabas_config::tls::TlsOptions;
+use barnabas_config::{encoding, jaas};
+use barnabas_os::disk::Disk;
 use barnabas_security::config_providers::Providers;
 
 pub const BOOTSTRAP_SERVER: OptionSpec = OptionSpec::with_value(
@@ -37,6 +40,10 @@ pub const COMMAND_CONFIG: OptionSpec = OptionSpec::with_value(
     "A file with client properties, such as request.timeout.ms. Unless run as kafka-*.sh, the \
      default is $BARNABAS_COMMAND_CONFIG.",
 );
+
+/// A property of our own: a file whose content replaces the password in `sasl.jaas.config`. A
+/// placeholder cannot do that for a password with a quote or a backslash.
+pub const PASSWORD_FILE: &str = "barnabas.password.file";
 
 /// The defaults of Kafka's clients.
 const REQUEST_TIMEOUT_MS: u64 = 30_000;
@@ -89,7 +96,24 @@ impl ClientProperties {
         let Some(file) = file else {
             return Ok(Self::default());
         };
-        read_properties(file).map(Self)
+        let mut properties = Self(read_properties(file)?);
+        properties.read_password_file()?;
+        Ok(properties)
+    }
+
+    fn read_password_file(&mut self) -> Result<(), Exception> {
+        const JAAS: &str = "sasl.jaas.config";
+        let (Some(file), Some(entry)) = (self.get(PASSWORD_FILE), self.get(JAAS)) else {
+            return Ok(());
+        };
+        let bytes = Disk.read(Path::new(file));
+        let bytes = bytes.map_err(|why| invalid_value(PASSWORD_FILE, file, &why.to_string()))?;
+        let text = encoding::decode(&bytes).text;
+        let password = jaas::quote(text.trim_end_matches(['\r', '\n']));
+        // Of two options with one name, the last counts.
+        let entry = format!("{} password={password};", entry.trim_end_matches(';'));
+        self.set(JAAS, &entry);
+        Ok(())
     }
 
     /// Sets a property, and so replaces the value from the file.

@@ -1,16 +1,27 @@
 {{/* Names and values that several objects share. */}}
 
 {{- define "barnabas.name" -}}
-{{ .Release.Name }}{{ if not (contains .Chart.Name .Release.Name) }}-{{ .Chart.Name }}{{ end }}
+{{- $default := ternary .Release.Name (print .Release.Name "-" .Chart.Name) (contains .Chart.Name .Release.Name) }}
+{{- .Values.fullnameOverride | default $default }}
+{{- end }}
+
+{{/* What follows the name of a service. */}}
+{{- define "barnabas.serviceSuffix" -}}
+.{{ .Release.Namespace }}.svc{{ with .Values.clusterDomain }}.{{ . }}{{ end }}
 {{- end }}
 
 {{- define "barnabas.domain" -}}
-{{ include "barnabas.name" . }}.{{ .Release.Namespace }}.svc
+{{ include "barnabas.name" . }}{{ include "barnabas.serviceSuffix" . }}
 {{- end }}
 
 {{/* For the release "barnabas", this selects the pods of packaging/kubernetes.yaml, so that the chart adopts them. */}}
 {{- define "barnabas.selector" -}}
 app.kubernetes.io/name: {{ include "barnabas.name" . }}
+{{- end }}
+
+{{/* Selects the pods of the hooks and of the test. */}}
+{{- define "barnabas.toolSelector" -}}
+barnabas/tool-of: {{ include "barnabas.name" . }}
 {{- end }}
 
 {{/* The end of each object's metadata. Further labels can follow. */}}
@@ -28,11 +39,37 @@ labels:
 
 {{/* A random id would change with each `helm template`. The last letter makes it the Base64 of 16 bytes. */}}
 {{- define "barnabas.clusterId" -}}
-{{ .Values.clusterId | default (printf "%.21sA" (include "barnabas.domain" . | sha256sum)) }}
+{{- $service := printf "%s.%s.svc" (include "barnabas.name" .) .Release.Namespace }}
+{{- .Values.clusterId | default (printf "%.21sA" (sha256sum $service)) }}
 {{- end }}
 
 {{- define "barnabas.protocol" -}}
 {{ if .Values.auth.secret }}SASL_{{ end }}{{ if .Values.tls.secret }}SSL{{ else }}PLAINTEXT{{ end }}
+{{- end }}
+
+{{/* The values that a parent chart shares with its subcharts, as JSON. */}}
+{{- define "barnabas.global" -}}
+{{ ternary dict (.Values.global | default dict) (.Values.ignoreGlobal | default false) | toJson }}
+{{- end }}
+
+{{- define "barnabas.image" -}}
+{{- $repository := .Values.image.repository }}
+{{- with (include "barnabas.global" . | fromJson).imageRegistry }}
+{{- /* As in Docker, the first part of a name is a registry if it has a dot or a port, or is localhost. */}}
+{{- $repository = printf "%s/%s" . (regexReplaceAll "^(localhost|[^/]*[.:][^/]*)/" $repository "") }}
+{{- end }}
+{{- $repository }}:{{ .Values.image.tag | default .Chart.AppVersion }}{{ with .Values.image.digest }}@{{ . }}{{ end }}
+{{- end }}
+
+{{- define "barnabas.storageClass" -}}
+{{- $global := include "barnabas.global" . | fromJson }}
+{{- coalesce .Values.persistence.storageClass $global.storageClass $global.defaultStorageClass | default "" }}
+{{- end }}
+
+{{/* The file with the authorities that nodes and tools trust. */}}
+{{- define "barnabas.trustFile" -}}
+{{- $trust := .Values.tls.trust | default dict }}
+{{- if or $trust.configMap $trust.secret }}/mnt/trust/{{ $trust.key | default "ca.crt" }}{{ else }}/mnt/tls/ca.crt{{ end }}
 {{- end }}
 
 {{- define "barnabas.readsLoadBalancer" -}}

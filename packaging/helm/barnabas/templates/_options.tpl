@@ -53,10 +53,29 @@ console.listener.name: {{ $client }}
 {{- end }}
 {{- end }}
 
+{{/* The bytes of the memory request. Empty with a limit, which a node finds by itself. */}}
+{{- define "barnabas.memory" -}}
+{{- $resources := .Values.resources | default dict }}
+{{- $request := ($resources.requests | default dict).memory }}
+{{- if and $request (not ($resources.limits | default dict).memory) }}
+{{- $units := dict "m" 0.001 "k" 1e3 "M" 1e6 "G" 1e9 "T" 1e12 "Ki" 1024 "Mi" 1048576 "Gi" 1073741824 "Ti" 1099511627776 }}
+{{- $unit := regexFind "[A-Za-z]+$" (toString $request) }}
+{{- mulf (toString $request | trimSuffix $unit) (get $units $unit | default 1) | int64 }}
+{{- end }}
+{{- end }}
+
+{{- define "barnabas.minIsr" -}}
+{{ dig "min.insync.replicas" (ternary 1 2 (eq (int .Values.nodes) 1)) (.Values.config | default dict) | int }}
+{{- end }}
+
 {{- define "barnabas.defaultOptions" -}}
 # A kubelet delays each restart by up to five minutes, so voters that give up could keep missing each other.
 initial.broker.registration.timeout.ms: "2147483647"
 node.worker.threads: {{ include "barnabas.workers" . }}
+{{- with include "barnabas.memory" . }}
+node.memory.bytes: {{ quote . }}
+{{- end }}
+declared.resources.revoke.enable: true
 {{- if eq (int .Values.nodes) 1 }}
 offsets.topic.replication.factor: 1
 transaction.state.log.replication.factor: 1
@@ -71,7 +90,7 @@ min.insync.replicas: 2
 ssl.keystore.type: PEM
 ssl.keystore.location: /mnt/tls
 ssl.truststore.type: PEM
-ssl.truststore.location: /mnt/tls/ca.crt
+ssl.truststore.location: {{ include "barnabas.trustFile" . }}
 {{- end }}
 {{- if .Values.auth.secret }}
 listener.name.client.sasl.enabled.mechanisms: SCRAM-SHA-512,SCRAM-SHA-256
@@ -82,7 +101,8 @@ connections.max.reauth.ms: 3600000
 {{- end }}
 {{- if include "barnabas.sharesConsole" . }}
 {{- $service := printf "%s-http" (include "barnabas.name" .) }}
-console.allowed.hosts: {{ concat (list $service (printf "%s.%s.svc" $service .Release.Namespace)) (.Values.console.hosts | default list) | join "," | quote }}
+{{- $names := list $service (printf "%s.%s.svc" $service .Release.Namespace) (print $service (include "barnabas.serviceSuffix" .)) }}
+console.allowed.hosts: {{ concat (uniq $names) (.Values.console.hosts | default list) | join "," | quote }}
 console.allow.anonymous: {{ .Values.console.allowAnonymous | default false }}
 {{- end }}
 {{- with .Values.bucket.url }}

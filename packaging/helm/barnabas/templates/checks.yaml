@@ -3,7 +3,7 @@
 {{- $pods := include "barnabas.pods" . | int }}
 
 {{- if not (regexMatch "^[a-z][a-z0-9-]{0,49}$" $name) }}
-{{- fail (printf "%s cannot name the services: it must begin with a letter, and have no dot and at most 50 characters" $name) }}
+{{- fail (printf "%s cannot name the services: it must begin with a letter, and have no dot and at most 50 characters. Choose another name with fullnameOverride" $name) }}
 {{- end }}
 
 {{- with .Values }}
@@ -33,6 +33,18 @@
 {{- end }}
 {{- if and (not .auth.secret) (keys $config | join " " | contains "sasl.enabled.mechanisms") }}
 {{- fail "without auth.secret, no client has to log in: set it, or remove sasl.enabled.mechanisms from config" }}
+{{- end }}
+{{- $trust := .tls.trust | default dict }}
+{{- if and $trust.configMap $trust.secret }}
+{{- fail "tls.trust takes either configMap or secret" }}
+{{- end }}
+{{- if and (or $trust.configMap $trust.secret) (not .tls.secret) }}
+{{- fail "tls.trust needs tls.secret, which turns on TLS" }}
+{{- end }}
+{{- range $labels := list .podLabels (.hooks | default dict).podLabels }}
+{{- if hasKey ($labels | default dict) "app.kubernetes.io/name" }}
+{{- fail "the label app.kubernetes.io/name selects the nodes: remove it from podLabels" }}
+{{- end }}
 {{- end }}
 {{- if and .external.host (not .external.type) }}
 {{- fail "external.host needs external.type: NodePort or LoadBalancer" }}
@@ -72,7 +84,20 @@
 {{- end }}
 {{- end }}
 
-{{- /* `helm template` finds no objects. The API server and the nodes then refuse these changes, but later. */}}
+{{- /* `helm template` finds no objects. The hook can-shrink and the API server then refuse these changes. */}}
+{{- range (lookup "apps/v1" "StatefulSet" .Release.Namespace "").items }}
+{{- /* A parent chart may include this one several times. */}}
+{{- $isOwn := eq (dig "metadata" "labels" "app.kubernetes.io/instance" "" .) $.Release.Name }}
+{{- if and $isOwn (dig "metadata" "annotations" "barnabas/nodes" "" .) (ne .metadata.name $name) $.Chart.IsRoot }}
+{{- fail (printf "another name would start an empty cluster in place of the installed one: set fullnameOverride=%s" .metadata.name) }}
+{{- end }}
+{{- end }}
+{{- range lookup "apps/v1" "StatefulSet" .Release.Namespace $name | dig "spec" "volumeClaimTemplates" list }}
+{{- $class := .spec.storageClassName | default "" }}
+{{- if and $.Values.persistence.enabled (ne $class (include "barnabas.storageClass" $)) }}
+{{- fail (printf "the storage class of the volumes cannot change: set persistence.storageClass=%q, and ignoreGlobal=true if that is empty" $class) }}
+{{- end }}
+{{- end }}
 {{- $clusterId := include "barnabas.clusterId" . }}
 {{- $installed := lookup "apps/v1" "StatefulSet" .Release.Namespace $name | dig "metadata" "annotations" dict }}
 {{- $keptHint := "" }}

@@ -10,7 +10,12 @@ metadata:
   {{- end }}
   {{- include "barnabas.metadata" . | nindent 2 }}
 data:
-  # The hook before the next upgrade reads this.
+  # The hooks before the next upgrade read these values.
   pods: {{ include "barnabas.pods" . | quote }}
+  nodes: {{ quote .Values.nodes }}
+  clusterId: {{ include "barnabas.clusterId" . | quote }}
+  protocol: {{ include "barnabas.protocol" . }}
+  min.insync.replicas: {{ include "barnabas.minIsr" . | quote }}
+  # Running brokers follow this file.
   resources.yaml: |
     {{- include "barnabas.resources" . | nindent 4 }}

@@ -17,6 +17,18 @@ spec:
     {{- if .Values.auth.secret }}
     - { name: brokers, port: 9091 }
     {{- end }}
+---
+# Unlike the service above, this one leaves out the pods that cannot answer, such as those of a dead machine.
+apiVersion: v1
+kind: Service
+metadata:
+  name: {{ $name }}-bootstrap
+  {{- include "barnabas.metadata" . | nindent 2 }}
+spec:
+  selector:
+    {{- include "barnabas.selector" . | nindent 4 }}
+  ports:
+    - { name: clients, port: 9092, targetPort: clients }
 {{- if or .Values.registry.enabled (include "barnabas.sharesConsole" .) }}
 ---
 apiVersion: v1
@@ -36,6 +48,30 @@ spec:
     {{- end }}
 {{- end }}
 {{- if .Values.external.type }}
+{{- with .Values.external }}
+{{- if .bootstrap }}
+---
+apiVersion: v1
+kind: Service
+metadata:
+  name: {{ $name }}-external
+  annotations: {{ toJson .annotations | replace "{id}" "bootstrap" }}
+  {{- include "barnabas.metadata" $ | nindent 2 }}
+spec:
+  type: {{ .type }}
+  {{- with .loadBalancerSourceRanges }}
+  loadBalancerSourceRanges: {{ toJson . }}
+  {{- end }}
+  selector:
+    {{- include "barnabas.selector" $ | nindent 4 }}
+  ports:
+    - name: external
+      port: 9094
+      {{- if eq .type "NodePort" }}
+      nodePort: {{ sub .firstNodePort 1 }}
+      {{- end }}
+{{- end }}
+{{- end }}
 {{- range $id := include "barnabas.pods" . | int | until }}
 {{- with $.Values.external }}
 ---

@@ -26,7 +26,7 @@ spec:
   template:
     metadata:
       labels: {{ merge (include "barnabas.selector" . | fromYaml) (.Values.podLabels | default dict) | toJson }}
-      annotations: {{ merge (dict "checksum/resources" (include "barnabas.resources" . | sha256sum)) (.Values.podAnnotations | default dict) | toJson }}
+      annotations: {{ .Values.podAnnotations | default dict | toJson }}
     spec:
       {{- include "barnabas.pod" . | nindent 6 }}
       serviceAccountName: {{ $name }}
@@ -35,17 +35,7 @@ spec:
       {{- end }}
       # After its wait, a broker hands over its leaderships for up to 34 s, and then flushes its logs.
       terminationGracePeriodSeconds: {{ ternary 1 (add .Values.stopWaitSeconds 180) .Values.maintenance }}
-      affinity:
-        podAntiAffinity:
-          {{- $machine := printf "{ topologyKey: kubernetes.io/hostname, labelSelector: { matchLabels: { %s } } }" (include "barnabas.selector" .) }}
-          {{- if .Values.requireSeparateMachines }}
-          requiredDuringSchedulingIgnoredDuringExecution:
-            - {{ $machine }}
-          {{- else }}
-          preferredDuringSchedulingIgnoredDuringExecution:
-            - weight: 100
-              podAffinityTerm: {{ $machine }}
-          {{- end }}
+      affinity: {{ include "barnabas.affinity" . }}
       {{- if .Values.zones.enabled }}
       topologySpreadConstraints:
         {{- if .Values.zones.required }}
@@ -72,7 +62,9 @@ spec:
       initContainers:
         - name: prepare
           {{- include "barnabas.toolContainer" . | nindent 10 }}
-          {{- include "barnabas.prepare" . | nindent 10 }}
+          command: [barnabas, kubernetes, prepare]
+          args:
+            {{- include "barnabas.clientArguments" . | nindent 12 }}
             - --node-id=$(NODE_ID)
             {{- if .Values.zones.enabled }}
             - --machine=$(MACHINE)
@@ -124,11 +116,12 @@ spec:
           {{- end }}
           # It fails in maintenance, so a mistaken rollback to such a revision ends after one pod.
           readinessProbe:
-            httpGet: { path: "/readyz?synced", port: http }
+            httpGet: { path: "/can-serve?synced", port: http }
             timeoutSeconds: 5
             periodSeconds: 2
           env:
             - { name: BARNABAS_COMMAND_CONFIG, value: /etc/barnabas/client.properties }
+            - { name: BARNABAS_HEALTH_CONFIG, value: /etc/barnabas/server.properties }
             {{- range .Values.extraEnv }}
             - {{ toJson . }}
             {{- end }}
@@ -140,6 +133,9 @@ spec:
             - { name: clients, containerPort: 9092 }
             - { name: controllers, containerPort: 9093 }
             - { name: http, containerPort: 9404 }
+            {{- if .Values.auth.secret }}
+            - { name: brokers, containerPort: 9091 }
+            {{- end }}
             {{- if .Values.external.type }}
             - { name: external, containerPort: 9094 }
             {{- end }}
@@ -194,7 +190,7 @@ spec:
         annotations: { barnabas/nodes: {{ quote .Values.nodes }} }
       spec:
         accessModes: [ReadWriteOnce]
-        {{- with .Values.persistence.storageClass }}
+        {{- with include "barnabas.storageClass" . }}
         storageClassName: {{ quote . }}
         {{- end }}
         resources:

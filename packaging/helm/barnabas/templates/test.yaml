@@ -10,18 +10,20 @@ kind: Pod
 metadata:
   name: {{ include "barnabas.name" . }}-test
   namespace: {{ .Release.Namespace | quote }}
-  annotations:
-    helm.sh/hook: test
-    helm.sh/hook-delete-policy: before-hook-creation
+  {{- $metadata := include "barnabas.toolMetadata" . | fromYaml }}
+  {{- $hook := dict "helm.sh/hook" "test" "helm.sh/hook-delete-policy" "before-hook-creation" }}
+  labels: {{ toJson $metadata.labels }}
+  annotations: {{ merge $hook $metadata.annotations | toJson }}
 spec:
-  {{- include "barnabas.pod" . | nindent 2 }}
-  restartPolicy: Never
+  {{- include "barnabas.toolPod" . | nindent 2 }}
   volumes:
     {{- include "barnabas.volumes" . | nindent 4 }}
   initContainers:
     - name: prepare
       {{- include "barnabas.toolContainer" . | nindent 6 }}
-      {{- include "barnabas.prepare" . | nindent 6 }}
+      command: [barnabas, kubernetes, prepare]
+      args:
+        {{- include "barnabas.clientArguments" . | nindent 8 }}
       volumeMounts:
         {{- include "barnabas.mounts" . | nindent 8 }}
   {{- range $steps }}

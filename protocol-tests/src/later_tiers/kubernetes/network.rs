@@ -67,7 +67,7 @@ pub(super) fn publish_names(home: &Path) {
             let address = text(&pod["ip"]);
             hosts += &format!("{address} {domain}\n");
             if let Some(name) = pod["hostname"].as_str() {
-                hosts += &format!("{address} {name}.{domain}\n");
+                hosts += &format!("{address} {name}.{domain} {name}.{domain}.cluster.local\n");
             }
         }
     }
@@ -76,7 +76,7 @@ pub(super) fn publish_names(home: &Path) {
         .write(true)
         .open(home.join("hosts"))
         .unwrap();
-    file.write_all(format!("{hosts:\n<2048}").as_bytes())
+    file.write_all(format!("{hosts:\n<4096}").as_bytes())
         .unwrap();
 }
 

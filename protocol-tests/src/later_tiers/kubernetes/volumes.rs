@@ -52,13 +52,14 @@ impl Volumes {
         self.directory.join(text(&volume["name"]))
     }
 
-    /// Follows the changes of Secrets.
+    /// Follows the changes of Secrets and ConfigMaps.
     pub(super) fn refresh(&self) {
         let mut refreshed = self.refreshed.lock().unwrap();
         if refreshed.elapsed() > REFRESH_INTERVAL {
             *refreshed = Instant::now();
-            let secrets = items(&self.pod["spec"]["volumes"]).filter(|it| it["secret"].is_object());
-            secrets.for_each(|it| self.project(it));
+            let is_followed = |it: &&Value| it["secret"].is_object() || it["configMap"].is_object();
+            let followed = items(&self.pod["spec"]["volumes"]).filter(is_followed);
+            followed.for_each(|it| self.project(it));
         }
     }
 
@@ -119,8 +120,11 @@ pub(super) fn secret(name: &Value) -> Files {
         .collect()
 }
 
+/// A missing object has no files.
 fn data(path: &str) -> Files {
-    serde_json::from_value(api::get(path)["data"].take()).unwrap()
+    let object = api::call("GET", path, &Value::Null).ok();
+    let files = object.map(|mut it| serde_json::from_value(it["data"].take()).unwrap());
+    files.unwrap_or_default()
 }
 
 fn decode_base64(text: &str) -> String {

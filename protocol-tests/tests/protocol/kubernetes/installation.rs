@@ -46,7 +46,8 @@ fn has_name(pod: &str) -> bool {
 
 /// Writes `tls.key`, and `tls.crt` with the names that the page demands.
 pub(super) fn certify(cluster: &Kubernetes) {
-    let names = format!("subjectAltName=DNS:{DOMAIN},DNS:*.{DOMAIN},DNS:barnabas-http.streams.svc");
+    let services = "DNS:barnabas-bootstrap.streams.svc,DNS:barnabas-http.streams.svc";
+    let names = format!("subjectAltName=DNS:{DOMAIN},DNS:*.{DOMAIN},{services}");
     cluster.shell.certify("tls", &names);
 }
 

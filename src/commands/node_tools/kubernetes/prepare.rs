@@ -11,16 +11,19 @@ use super::api::{ApiServer, address, read_line};
 use barnabas_config::{OptionValues, jaas, properties};
 use barnabas_os::disk::Disk;
 use barnabas_settings::parse_override;
+use barnabas_tool_support::session::PASSWORD_FILE;
 
 /// The port of the listener EXTERNAL, and of its load balancers.
 const EXTERNAL_PORT: u32 = 9094;
+pub(super) const SERVER_FILE: &str = "server.properties";
+pub(super) const CLIENT_FILE: &str = "client.properties";
 const LOGIN_MODULES: &str = "org.apache.kafka.common.security";
 
 #[derive(Debug, Args)]
 pub struct PrepareArgs {
     /// Where to write the files.
     #[arg(long, value_name = "DIRECTORY")]
-    output: PathBuf,
+    pub(super) output: PathBuf,
     /// The number of the pod. Without it, only client.properties is written.
     #[arg(long, value_name = "ID")]
     node_id: Option<u16>,
@@ -32,7 +35,7 @@ pub struct PrepareArgs {
     client_options: Vec<(String, String)>,
     /// A mounted Secret with the passwords of the users node and admin.
     #[arg(long, value_name = "DIRECTORY")]
-    passwords: Option<PathBuf>,
+    pub(super) passwords: Option<PathBuf>,
     /// The Kubernetes node that runs the pod.
     #[arg(long, value_name = "NAME")]
     machine: Option<String>,
@@ -65,12 +68,14 @@ pub(super) async fn run(args: &PrepareArgs) -> Result<(), String> {
         );
         client.insert("sasl.jaas.config".into(), entry);
     }
-    write(&args.output.join("client.properties"), &client)?;
+    if let Some(passwords) = &args.passwords {
+        // The password of admin may change while the pod runs.
+        let file = passwords.join("admin").display().to_string();
+        client.insert(PASSWORD_FILE.into(), file);
+    }
+    write(&args.output.join(CLIENT_FILE), &client)?;
     if let Some(id) = args.node_id {
-        write(
-            &args.output.join("server.properties"),
-            &args.options_of(id).await?,
-        )?;
+        write(&args.output.join(SERVER_FILE), &args.options_of(id).await?)?;
     }
     Ok(())
 }

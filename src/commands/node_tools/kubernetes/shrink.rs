@@ -1,16 +1,16 @@
 //! The Helm hook before an upgrade or a rollback of the chart. It fails if a broker that would be
-//! removed still holds replicas.
+//! removed still holds replicas, or a value would change that the cluster depends on.
 
-use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
 use clap::Args;
 
+use super::installed;
 use crate::health::http::ask;
 use barnabas_config::listeners::HttpAddress;
 use barnabas_http::{FROM_ID, HAS_REPLICAS, Question};
-use barnabas_os::disk::Disk;
 use barnabas_os::net;
+use barnabas_settings::parse_override;
 
 #[derive(Debug, Args)]
 pub struct ShrinkArgs {
@@ -26,6 +26,9 @@ pub struct ShrinkArgs {
     /// A file with the present number of pods, which is missing before the first installation.
     #[arg(long, value_name = "FILE", default_value = "/mnt/installed/pods")]
     installed: PathBuf,
+    /// Also fail if the file NAME beside that one has another value; can be repeated.
+    #[arg(long, value_name = "NAME=VALUE", value_parser = parse_override)]
+    unchanged: Vec<(String, String)>,
 }
 
 /// Asks the remaining pods in turn whether the brokers with an id of `pods` or more are empty.
@@ -35,8 +38,10 @@ pub(super) async fn check(
         host,
         port,
         installed,
+        unchanged,
     }: &ShrinkArgs,
 ) -> Result<(), String> {
+    installed::check_unchanged(installed.parent().unwrap_or(installed), unchanged)?;
     let host = |id: u16| host.replace("{id}", &id.to_string());
     let query = format!("{FROM_ID}{pods}");
     let mut reasons = Vec::new();
@@ -73,13 +78,6 @@ pub(super) async fn check(
 }
 
 fn installed_pods(file: &Path) -> Result<u16, String> {
-    let name = file.display();
-    match Disk.read(file) {
-        Ok(bytes) => String::from_utf8_lossy(&bytes)
-            .trim()
-            .parse()
-            .map_err(|_| format!("{name} has no number")),
-        Err(why) if why.kind() == ErrorKind::NotFound => Ok(0),
-        Err(why) => Err(format!("{name}: {why}")),
-    }
+    let pods = installed::read(file)?.map_or(Ok(0), |text| text.parse());
+    pods.map_err(|_| format!("{} has no number", file.display()))
 }

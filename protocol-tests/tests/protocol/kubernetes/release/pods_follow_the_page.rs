@@ -11,7 +11,8 @@ use serde_json::{Value, json};
 
 use crate::kubernetes::backlog;
 use crate::kubernetes::installation::{
-    DOMAIN, ROLLOUT, UPGRADE, add_backup, addresses, block, certify, install, page, wait_until_gone,
+    CHART, DOMAIN, ROLLOUT, UPGRADE, add_backup, addresses, block, certify, install, page,
+    wait_until_gone,
 };
 
 fn write_orders(cluster: &Kubernetes) {
@@ -74,6 +75,28 @@ fn a_stopping_pod_waits_for_one_that_is_down() {
     cluster.agent.release("barnabas-1");
     cluster.ask(ROLLOUT);
     expect_orders(&cluster);
+}
+
+#[test]
+fn the_pod_of_a_dead_machine_leaves_the_bootstrap_service() {
+    let Some(cluster) = Kubernetes::start() else {
+        return;
+    };
+    install(&cluster, &json!({}));
+    // Kubernetes does this when a kubelet stops reporting.
+    let not_ready = json!({"conditions": [{"type": "Ready", "status": "False"}]});
+    api::set_status("pods/barnabas-1", &not_ready);
+    let offered = |service: &str| {
+        let endpoints = api::get(&format!("endpoints/{service}"));
+        let pods = api::items(&endpoints["subsets"]).flat_map(|it| api::items(&it["addresses"]));
+        BTreeSet::from_iter(pods.map(|it| text(&it["targetRef"]["name"]).to_owned()))
+    };
+    let living = BTreeSet::from(["barnabas-0", "barnabas-2"].map(str::to_owned));
+    wait_until("only the living pods are offered", || {
+        offered("barnabas-bootstrap") == living
+    });
+    assert_eq!(offered("barnabas").len(), 3);
+    cluster.ask("kcat -L -b barnabas-bootstrap.streams.svc:9092");
 }
 
 #[test]
@@ -266,8 +289,68 @@ fn tls_and_users_are_added_in_maintenance() {
 
     let passwords = json!({"stringData": {"admin": "another"}});
     api::call("PATCH", "secrets/barnabas-users", &passwords).unwrap();
-    cluster.ask(page().inline_code("kubectl rollout restart"));
+    let kcat = format!(
+        "kcat -L -b {DOMAIN}:9092 -X security.protocol=SASL_SSL -X ssl.ca.location=ca.crt \
+         -X sasl.mechanism=SCRAM-SHA-512 -X sasl.username=admin -X sasl.password=another"
+    );
+    wait_until("the password applies", || {
+        cluster.run(&kcat).status.success()
+    });
+    expect_orders(&cluster);
+    cluster.tool("health");
+}
+
+#[test]
+fn the_guards_hold_without_a_release_of_helm() {
+    let Some(cluster) = Kubernetes::start() else {
+        return;
+    };
+    // As Argo CD does it: the hooks first, and then the rest.
+    let render = |values: &str| format!("helm template barnabas {CHART} --set nodes=1{values}");
+    let run_hooks = |values: &str| {
+        cluster.ask("kubectl delete jobs --all --cascade=foreground");
+        let hooks =
+            "--show-only templates/hook-can-shrink.yaml --show-only templates/hook-check.yaml";
+        cluster.ask(&format!(
+            "{} {hooks} | kubectl apply --filename -",
+            render(values)
+        ));
+        ["barnabas-can-shrink", "barnabas-check"].map(|job| {
+            let path = format!("/apis/batch/v1/namespaces/{NAMESPACE}/jobs/{job}");
+            let count = |field: &str| api::get(&path)["status"][field] == 1;
+            wait_until(job, || count("succeeded") || count("failed"));
+            count("failed").then(|| cluster.agent.log(job))
+        })
+    };
+    assert_eq!(run_hooks(",auth.secret=later"), [None, None]);
+    cluster.ask(&format!(
+        "{} --no-hooks | kubectl apply --filename -",
+        render("")
+    ));
     cluster.ask(ROLLOUT);
+    let [refusal, _] = run_hooks(",tls.secret=new");
+    assert!(refusal.unwrap().contains("cannot change to SSL"));
+    let [_, refusal] = run_hooks(r",'topics.orders.config.retention\.ms=7d'");
+    assert!(refusal.unwrap().contains("Invalid value 7d"));
+}
+
+#[test]
+fn the_domain_and_the_minimum_of_replicas_change_in_an_update() {
+    let Some(cluster) = Kubernetes::start() else {
+        return;
+    };
+    let mut values = json!({"topics": {"orders": {}}, "minReadySeconds": 0});
+    install(&cluster, &values);
+    write_orders(&cluster);
+    values["clusterDomain"] = "cluster.local".into();
+    values["config"] = json!({"min.insync.replicas": 1});
+    install(&cluster, &values);
+    cluster.ask(ROLLOUT);
+    let brokers = cluster.ask(&format!("kcat -L -b barnabas-0.{DOMAIN}:9092"));
+    let advertised = format!("broker 2 at barnabas-2.{DOMAIN}.cluster.local:9092");
+    assert!(brokers.contains(&advertised), "{brokers}");
+    let topic = cluster.tool("topics --describe --topic orders");
+    assert!(topic.contains("min.insync.replicas=1"), "{topic}");
     expect_orders(&cluster);
 }
 

@@ -1,18 +1,19 @@
 //! The shop on a secured installation with registry, console and bucket.
 
 use std::fs;
+use std::time::Duration;
 
-use protocol_tests::kubernetes::Kubernetes;
+use protocol_tests::kubernetes::{Kubernetes, api};
 use protocol_tests::log_dirs::utf8;
 use protocol_tests::page::commands_of;
 use protocol_tests::shop::{Addresses, Workload};
 use protocol_tests::tools::read_yaml;
-use protocol_tests::wait::wait_until;
+use protocol_tests::wait::{pause, wait_until};
 use serde_json::{Value, json};
 
 use crate::kubernetes::backlog;
 use crate::kubernetes::installation::{
-    DOMAIN, UPGRADE, add_backup, addresses, block, certify, create_secret, install,
+    DOMAIN, ROLLOUT, UPGRADE, add_backup, addresses, block, certify, create_secret, install,
 };
 
 const LOGIN: &str = "-X security.protocol=SASL_SSL -X ssl.ca.location=ca.crt \
@@ -82,6 +83,72 @@ fn while_the_cluster_rolls_grows_and_shrinks() {
         !local.contains(":0\n"),
         "no order is only in the store: {local}"
     );
+}
+
+#[test]
+fn while_its_authority_and_its_resources_change() {
+    let Some(cluster) = Kubernetes::start() else {
+        return;
+    };
+    let mut values = declare_shop(&cluster);
+    let Some(_store) = add_backup(&mut values) else {
+        return;
+    };
+    values["minReadySeconds"] = 5.into();
+    values["users"]["guest"] = json!({"acls": [{"topic": "visits", "operations": ["Write"]}]});
+    let password = json!({"stringData": {"guest": "password-of-guest"}});
+    api::call("PATCH", "secrets/barnabas-users", &password).unwrap();
+    // The clients trust both authorities, which have the same name as under cert-manager.
+    cluster.ask("mkdir next && cp ca.* next");
+    cluster
+        .shell
+        .certify("ca", "basicConstraints=critical,CA:TRUE");
+    cluster.ask("cat ca.crt next/ca.crt >clients.crt");
+    issue_certificate(&cluster);
+    install(&cluster, &values);
+    let mut shop = Workload::start(Addresses {
+        brokers: "barnabas-bootstrap.streams.svc:9092".to_owned(),
+        registries: "https://barnabas-http.streams.svc:8081".to_owned(),
+        authority: utf8(&cluster.shell.home().join("clients.crt")).to_owned(),
+    });
+    shop.expect_intact("opening");
+
+    let before = addresses();
+    values["topics"]["visits"] = json!({"config": {"retention.ms": "7d"}});
+    cluster.shell.write("values.yaml", &values.to_string());
+    cluster.shell.expect_refusal(UPGRADE, "barnabas-check");
+    let log = cluster.agent.log("barnabas-check");
+    assert!(log.contains("Invalid value 7d"), "{log}");
+    values["topics"]["visits"] = json!({});
+    install(&cluster, &values);
+    wait_until("the topic exists", || {
+        cluster.tool("topics --list").contains("visits")
+    });
+    let visit = format!(
+        "echo visit | kcat -P -t visits -b {DOMAIN}:9092 {} -X message.timeout.ms=5000",
+        LOGIN.replace("admin", "guest")
+    );
+    cluster.ask(&visit);
+    values["users"].as_object_mut().unwrap().remove("guest");
+    install(&cluster, &values);
+    wait_until("the guest is refused", || {
+        cluster.run(&visit).stderr.contains("Authentication failed")
+    });
+    assert_eq!(addresses(), before);
+    shop.expect_intact("new resources");
+
+    cluster.ask("cp next/ca.* .");
+    issue_certificate(&cluster);
+    cluster.ask("kubectl rollout restart statefulset barnabas");
+    // The first new pod waits until the others present their new certificates.
+    for _ in 0..8 {
+        pause(Duration::from_secs(20));
+        shop.expect_intact("new authority");
+    }
+    cluster.ask(ROLLOUT);
+    assert!(addresses().iter().all(|it| !before.contains(it)));
+    shop.expect_intact("rolling restart");
+    cluster.ask("helm test barnabas");
 }
 
 /// Moves the passwords of the shop's users to a Secret, and returns the values.

@@ -69,6 +69,8 @@ fn each_form_is_admitted_and_unsafe_changes_are_refused() {
             "belong to another cluster id",
         ),
         ("tls.secret=tls", "cannot switch it to SSL"),
+        ("fullnameOverride=kafka", "set fullnameOverride=barnabas"),
+        ("global.storageClass=fast", "ignoreGlobal=true"),
     ] {
         shell.expect_refusal(
             &format!("helm upgrade barnabas {CHART} --set {values}"),

@@ -30,7 +30,7 @@ fn the_cluster_id_depends_only_on_release_and_namespace() {
     assert_eq!(ids[0], "2e484555901cad5e8dfd5A");
     assert_eq!(
         ids[0],
-        id("one -n a --is-upgrade --set extraBrokers=1,image.tag=next")
+        id("one -n a --is-upgrade --set extraBrokers=1,image.tag=next,clusterDomain=cluster.local")
     );
     assert_eq!(BTreeSet::from(ids).len(), 3);
 }
@@ -75,6 +75,90 @@ fn the_number_of_workers_follows_the_cpu_of_a_pod() {
         let arguments = format!("one --set '{values}'");
         let rest = render(&shell, &arguments, "node.worker.threads=");
         assert_eq!(rest.split('"').next(), Some(workers), "{values}");
+    }
+}
+
+#[test]
+fn declared_resources_leave_the_pod_template_unchanged() {
+    let Some(shell) = Shell::open() else { return };
+    let template = |more| {
+        render(
+            &shell,
+            &format!("one --set auth.secret=a{more}"),
+            "\n  template:",
+        )
+    };
+    let declared = ",topics.orders.partitions=3,users.shop.mechanisms={SCRAM-SHA-512}";
+    assert_eq!(template(""), template(declared));
+}
+
+#[test]
+fn a_node_sizes_its_limits_for_the_requested_memory() {
+    let Some(shell) = Shell::open() else { return };
+    let memory = |values| {
+        let set = render(&shell, &format!("one --set '{values}'"), "\n  template:");
+        let (_, rest) = set.split_once("node.memory.bytes=")?;
+        rest.split('"').next().map(str::to_owned)
+    };
+    for (values, bytes) in [
+        ("nodes=3", Some("1073741824")),
+        ("resources.requests.memory=1.5Gi", Some("1610612736")),
+        ("resources.requests.memory=500M", Some("500000000")),
+        ("resources.requests.memory=4000000000", Some("4000000000")),
+        ("resources.limits.memory=2Gi", None),
+        ("resources=null", None),
+    ] {
+        assert_eq!(memory(values).as_deref(), bytes, "{values}");
+    }
+}
+
+#[test]
+fn the_values_of_other_charts_have_their_effect() {
+    let Some(shell) = Shell::open() else { return };
+    let digest = format!("sha256:{}", "0".repeat(64));
+    let with_digest = format!("image.digest={digest},image.tag=v1");
+    let pinned = format!("\"barnabas:v1@{digest}\"");
+    for (values, text, count) in [
+        ("fullnameOverride=kafka", "\n  name: kafka-bootstrap\n", 1),
+        (
+            "clusterDomain=k.test",
+            "://one-barnabas-$(NODE_ID).one-barnabas.default.svc.k.test:9092",
+            2,
+        ),
+        // The nodes, two hooks and the test.
+        ("podLabels.team=shop", "\"team\":\"shop\"", 4),
+        (
+            "podAnnotations.mesh=on,hooks.podAnnotations.mesh=off",
+            "\"mesh\":\"off\"",
+            3,
+        ),
+        ("affinity.nodeAffinity.a=b", "\"nodeAffinity\"", 4),
+        (&with_digest, &pinned, 9),
+        (
+            "global.imageRegistry=mirror,image.repository=a.test/b",
+            "\"mirror/b:",
+            9,
+        ),
+        ("global.storageClass=fast", "storageClassName: \"fast\"", 1),
+        (
+            "global.storageClass=fast,ignoreGlobal=true",
+            "storageClassName",
+            0,
+        ),
+        (
+            "tls.secret=a,tls.trust.configMap=b",
+            "ssl.truststore.location=/mnt/tls",
+            0,
+        ),
+        ("networkPolicy.enabled=true", "port: 9404 }]", 2),
+        (
+            "networkPolicy.enabled=true,networkPolicy.monitoring=null",
+            "port: 9404 }]",
+            1,
+        ),
+    ] {
+        let all = shell.ask(&format!("helm template one {CHART} --set '{values}'"));
+        assert_eq!(all.matches(text).count(), count, "{values}");
     }
 }
 
@@ -144,6 +228,8 @@ fn wrong_values_are_refused_with_their_reason() {
         auth.secret=a,external.type=NodePort unencrypted
         auth.secret=a,config.listener\\.name\\.client\\.sasl\\.enabled\\.mechanisms=PLAIN log in with SCRAM
         config.sasl\\.enabled\\.mechanisms=SCRAM-SHA-512 no client has to log in
+        tls.trust.configMap=a needs tls.secret
+        podLabels.app\\.kubernetes\\.io/name=a selects the nodes
         external.host=a needs external.type
         zones.enabled=true,config.broker\\.rack=a remove it from config
         topics.orders.replicas=4 more replicas than

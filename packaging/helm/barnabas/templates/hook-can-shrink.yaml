@@ -17,9 +17,10 @@ spec:
   backoffLimit: 0
   ttlSecondsAfterFinished: 3600
   template:
+    metadata:
+      {{- include "barnabas.toolMetadata" . | nindent 6 }}
     spec:
-      {{- include "barnabas.pod" . | nindent 6 }}
-      restartPolicy: Never
+      {{- include "barnabas.toolPod" . | nindent 6 }}
       containers:
         - name: can-shrink
           {{- include "barnabas.toolContainer" . | nindent 10 }}
@@ -28,6 +29,12 @@ spec:
             - --pods={{ $pods }}
             - --host={{ $name }}-{id}.{{ include "barnabas.domain" . }}
             - --port=9404
+            {{- /* checks.yaml has the same guards, but cannot apply them under `helm template`. */}}
+            - --unchanged=clusterId={{ include "barnabas.clusterId" . }}
+            - --unchanged=nodes={{ .Values.nodes }}
+            {{- if not .Values.maintenance }}
+            - --unchanged=protocol={{ include "barnabas.protocol" . }}
+            {{- end }}
           volumeMounts:
             - { name: installed, mountPath: /mnt/installed, readOnly: true }
       volumes:
