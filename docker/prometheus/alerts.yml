@@ -35,6 +35,22 @@ groups:
         annotations:
           summary: 'Fenced brokers: {{ $value }}.'
 
+      - alert: BarnabasBrokerUnreachable
+        expr: barnabas_broker_unreachable{job=~"barnabas.*"} == 1
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: 'The other brokers cannot connect to {{ $labels.instance }}.'
+
+      - alert: BarnabasDeclaredResourcesNotApplied
+        expr: barnabas_declared_resources_unapplied{job=~"barnabas.*"} == 1
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: '{{ $labels.instance }} cannot apply all of its declared resources.'
+
       - alert: BarnabasFileDescriptorsNearlyUsedUp
         expr: process_open_fds{job=~"barnabas.*"} / process_max_fds > 0.8
         for: 5m
@@ -259,6 +275,23 @@ groups:
           summary: >-
             {{ $labels.subject }} in the {{ $labels.store }} of the listener {{ $labels.listener }} of
             {{ $labels.instance }} is valid until {{ $value | humanizeTimestamp }}.
+
+      - alert: BarnabasCertificateExpired
+        expr: barnabas_certificate_expiry_timestamp_seconds{job=~"barnabas.*", store="keystore"} < time()
+        labels:
+          severity: critical
+        annotations:
+          summary: '{{ $labels.subject }} of the listener {{ $labels.listener }} of {{ $labels.instance }} has expired.'
+
+      - alert: BarnabasCertificateRenewalRefused
+        # A store is also refused for a moment while its files are replaced one by one.
+        expr: barnabas_certificate_store_refused{job=~"barnabas.*"} == 1
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: >-
+            The listener {{ $labels.listener }} of {{ $labels.instance }} refuses its changed {{ $labels.store }}.
 
       - alert: BarnabasGroupLagging
         expr: |

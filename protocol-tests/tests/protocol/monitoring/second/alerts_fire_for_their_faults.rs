@@ -171,6 +171,50 @@ fn an_old_certificate_a_wrong_password_and_leaked_connections_fire() {
     prometheus.expect_alerts_during(&[], || drop(TcpStream::connect(&secure)));
 }
 
+#[test]
+fn a_refused_renewal_an_expired_certificate_and_a_wrong_declaration_fire() {
+    skip_unless_barnabas!();
+    let mut broker = Broker::prepare(&[]);
+    let tls = broker.tls_directory();
+    certificates::create(&tls);
+    let renew = |common_name, days| {
+        let certificate = NewCertificate {
+            name: "server",
+            common_name,
+            issuer: Some("ca"),
+            extensions: "subjectAltName=IP:127.0.0.1",
+            days,
+        };
+        certificate.write(&tls);
+    };
+    renew("server", 0);
+    let resources = broker.directory().join("resources.yaml");
+    fs::write(&resources, "topics: {}").unwrap();
+    let secure = format!("SSL://127.0.0.1:{}", free_port());
+    let listeners = format!("PLAINTEXT://{},{secure}", broker.bootstrap());
+    for (name, value) in [
+        ("listeners", &*listeners),
+        ("ssl.keystore.type", "PEM"),
+        ("ssl.keystore.location", utf8(&tls.join("server.pem"))),
+        ("declared.resources.file", utf8(&resources)),
+    ] {
+        broker.set_option(name, value);
+    }
+    let prometheus = start_monitored(&mut broker);
+    renew("another", 30);
+    fs::write(&resources, "topic: {}").unwrap();
+    broker.wait_for_log("ssl.allow.dn.changes=true");
+    prometheus.expect_alerts(&[
+        ("BarnabasCertificateExpiring", "CN=server"),
+        ("BarnabasCertificateExpired", "CN=server"),
+        ("BarnabasCertificateRenewalRefused", "keystore"),
+        ("BarnabasDeclaredResourcesNotApplied", ""),
+    ]);
+    renew("server", 30);
+    fs::write(&resources, "topics: {}").unwrap();
+    prometheus.expect_alerts(&[]);
+}
+
 fn start_three_nodes() -> (Cluster, Vec<String>) {
     let mut cluster = Cluster::prepare(&[(BrokerKind::Barnabas, Roles::Both); 3], QUICK_FAILOVER);
     let targets = start_with_targets(&mut cluster);
@@ -182,7 +226,27 @@ fn address_of(targets: &[String], id: i32) -> &str {
 }
 
 mod release {
+    use protocol_tests::link::Link;
+
     use super::*;
+
+    #[test]
+    fn a_broker_that_cannot_be_reached_fires() {
+        skip_unless_barnabas!();
+        let nodes = [(BrokerKind::Barnabas, Roles::Both); 3];
+        let mut cluster = Cluster::prepare(&nodes, QUICK_FAILOVER);
+        let front = Link::to(&cluster.node(1).bootstrap());
+        let advertised = format!("PLAINTEXT://{}", front.address());
+        let node = cluster.node_mut(1);
+        node.set_option("advertised.listeners", &advertised);
+        let targets = start_with_targets(&mut cluster);
+        cluster.create_topic_on("orders", &[&[1, 2, 3]], &[]);
+        let prometheus = Prometheus::start(&[(JOB, &targets)]);
+        front.cut();
+        prometheus.expect_alerts(&[("BarnabasBrokerUnreachable", address_of(&targets, 1))]);
+        front.restore();
+        prometheus.expect_alerts(&[]);
+    }
 
     #[test]
     fn a_lost_quorum_fires_although_another_cluster_has_a_controller() {
