@@ -162,7 +162,7 @@ impl Machines {
                     "node.id" => id.to_string(),
                     "cluster.id" => self.cluster_id.clone(),
                     QUORUM_SERVERS => self.list_controllers(port_of(value), |_, address| address),
-                    "process.roles" | "listeners" => {
+                    "process.roles" | "listeners" | "advertised.listeners" => {
                         Vec::from_iter(own.split(',').filter(has_role)).join(",")
                     }
                     _ => own,
@@ -207,6 +207,7 @@ impl Machines {
             .replace("/etc/barnabas", utf8(node.directory()))
             .replace("/var/lib/barnabas", utf8(node.directory()))
             .replace("localhost:", &format!("host{id}:"))
+            .replace("://:", &format!("://host{id}:"))
             .replace("runuser -u barnabas -- ", "")
             .replace("install -o barnabas ", "install ")
             .replace("chown -R barnabas:", "chown -R $(id -u)");
