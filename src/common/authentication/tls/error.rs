@@ -71,6 +71,8 @@ pub enum TlsError {
     UnusableKey { alias: String },
     #[error("the certificate {alias:?} of the keystore is damaged")]
     InvalidCertificate { alias: String },
+    #[error("its certificate has expired")]
+    Expired,
     #[error(
         "no certificate is trusted: set ssl.truststore.location to a truststore that contains one"
     )]

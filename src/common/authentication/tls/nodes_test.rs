@@ -309,6 +309,18 @@ async fn the_former_authority_stays_while_the_node_needs_it() {
 }
 
 #[test]
+fn an_expired_certificate_does_not_replace_a_valid_one() {
+    let any_name = [
+        ("ssl.allow.dn.changes", "true"),
+        ("ssl.allow.san.changes", "true"),
+    ];
+    let alone = Node::start("node", "root", &any_name);
+    alone.write("keys", "expired-pinned");
+    assert!(alone.presents("node"));
+    assert!(alone.has_refused_store());
+}
+
+#[test]
 fn a_refused_key_store_does_not_keep_an_authority_trusted() {
     let node = Node::start_in_cluster("node", "root other-root");
     let guest = client("other-node", "root");

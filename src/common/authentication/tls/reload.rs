@@ -315,6 +315,12 @@ impl Reloader {
         if is_listener {
             identity::check_compatible(old.identities(), new.identities(), &old.options)?;
         }
+        // A file is taken without anybody asking for it, so it must not end a working service. A
+        // change of the options is taken as in Kafka.
+        let is_same_store = options.key_store == old.options.key_store;
+        if is_same_store && new.has_expired() && !old.has_expired() {
+            return Err(TlsError::Expired);
+        }
         Ok(new)
     }
 
