@@ -13,10 +13,6 @@ use super::security::Security;
 use barnabas_authentication::sasl::login::Login;
 use barnabas_os::tasks;
 
-/// If a machine gets another address, no packet ends its connections, and their requests would wait
-/// 30 s for a response. After this time the kernel ends them, and new ones look up the name again.
-const SILENCE_MAX: Duration = Duration::from_secs(10);
-
 /// Returns the TLS settings for a new connection. It may wait for the disk.
 pub type TlsSource = Arc<dyn Fn() -> io::Result<Arc<ClientConfig>> + Send + Sync>;
 
@@ -31,6 +27,7 @@ pub struct NodeConnector {
     listener_name: Arc<str>,
     tls: Option<TlsSource>,
     login: Option<Arc<Login>>,
+    silence_max: Option<Duration>,
 }
 
 impl NodeConnector {
@@ -40,11 +37,20 @@ impl NodeConnector {
             listener_name,
             tls,
             login: None,
+            silence_max: None,
         }
     }
 
     pub fn with_login(self, login: Option<Arc<Login>>) -> Self {
         Self { login, ..self }
+    }
+
+    /// Has connections end when the other machine acknowledges nothing for this long.
+    pub fn with_silence_max(self, limit: Duration) -> Self {
+        Self {
+            silence_max: Some(limit),
+            ..self
+        }
     }
 
     pub fn listener_name(&self) -> &str {
@@ -68,7 +74,7 @@ impl NodeConnector {
             tls,
             login,
             relay: None,
-            silence_max: Some(SILENCE_MAX),
+            silence_max: self.silence_max,
         };
         // The state of a TLS handshake would enlarge the future of every caller.
         let opening = Connection::open((host, port), &security, client_id, timeout);

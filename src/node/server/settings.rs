@@ -19,6 +19,10 @@ use barnabas_os::{memory, random};
 use barnabas_quorum::QuorumView;
 use barnabas_security::token;
 
+/// The least time for which the machine of another node may be silent. With a short session timeout,
+/// a few lost packets would otherwise end a connection.
+const SILENCE_MAX_MIN: Duration = Duration::from_secs(10);
+
 /// The settings of the quorum.
 pub(super) fn quorum_settings(
     options: &Arc<Options>,
@@ -123,7 +127,11 @@ pub(super) fn connector_with(
         let tls = OutgoingTls::new(options.clone(), tls, listener);
         Arc::new(move || tls.client_config().map_err(io::Error::other))
     });
-    NodeConnector::new(listener, tls)
+    // If a machine gets another address, no packet ends its connections, and their requests would
+    // wait 30 s for a response. The kernel ends them sooner, and new ones look up the name again.
+    let session_timeout_ms = options.startup_config().broker_session_timeout_ms;
+    let silence_max = duration_from_ms(session_timeout_ms.into()).max(SILENCE_MAX_MIN);
+    NodeConnector::new(listener, tls).with_silence_max(silence_max)
 }
 
 /// The settings of the controller.
