@@ -8,11 +8,11 @@
 //! - No broker has reached it. Otherwise the fault is on the way from the others.
 //! - At least two brokers have failed for a session timeout. With one, either side may be at fault.
 //! - They are a majority of the other active brokers, some of which may not support the check.
+//! - Another broker is in no such dispute. If none reaches any other, the fault is in the network.
 //!
 //! An unreachable broker is not fenced, because its clients may still reach it, and it may be the
 //! only replica of a partition. It leaves a partition only to an in-sync replica that is in no doubt.
-//! That is a clean election, and so is harmless if the evidence is wrong. If no broker reaches any
-//! other, each is in doubt, and nothing changes.
+//! That is a clean election, and so is harmless if the evidence is wrong.
 //!
 //! The reports are kept in memory. Brokers repeat them, so a new controller soon has them too.
 
@@ -69,7 +69,9 @@ impl ControllerState {
         }
         let was_unreachable = self.is_unreachable(id);
         // A single witness keeps the state, or the restart of another one would end it.
-        let is_unreachable = self.is_disputed(id) && (was_unreachable || self.has_witnesses(id));
+        let is_unreachable = self.is_disputed(id)
+            && (was_unreachable || self.has_witnesses(id))
+            && !self.image.alive_brokers().all(|it| self.is_disputed(it.id));
         if !is_unreachable {
             self.reachability.unreachable.remove(&id);
             if was_unreachable {

@@ -129,7 +129,8 @@ fn nothing_moves_if_no_broker_reaches_any_other() {
         for broker in brokers {
             let others = brokers.into_iter().filter(|it| it.id != broker.id);
             let checks = Vec::from_iter(others.map(|it| failed(it, seconds)));
-            report(&mut cluster, broker, &checks);
+            let reply = report(&mut cluster, broker, &checks);
+            assert!(reply.unreachable_from.is_empty());
         }
     }
     assert_eq!(cluster.partition("t", 0), before);
