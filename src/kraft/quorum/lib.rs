@@ -91,6 +91,7 @@ pub(crate) use rpc::peers::VoterTransport;
 pub use settings::{FETCH_BYTES_MAX, NAMES_ONLY_ITSELF, Retention, Settings, Timeouts};
 pub use stats::QuorumCounts;
 pub use storage::open::PARTITION_DIR;
+pub use storage::reserve::has_run_on;
 pub use storage::snapshot::{
     DEV_MARK, SnapshotId, read_bootstrap_records, write_bootstrap_records, write_initial_voters,
 };

@@ -1,8 +1,7 @@
 //! The parts of a node that the handlers of HTTP requests read.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
-use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, OnceLock};
 
 use parking_lot::Mutex;
@@ -46,8 +45,8 @@ pub struct NodeView {
     pub tiered: SetOnce<Arc<TieredStorage>>,
     /// Set when a broker begins to apply declared resources.
     pub applies_resources: SetOnce<()>,
-    /// Whether the file of declared resources has a mistake, or the cluster refuses a part of it.
-    pub has_unapplied_resources: AtomicBool,
+    /// The parts of the file of declared resources that have a mistake, or that the cluster refuses.
+    pub unapplied_resources: Mutex<BTreeSet<String>>,
     /// Set when a broker listens.
     pub broker: SetOnce<Arc<BrokerServices>>,
     /// Which brokers cannot connect to this one, while it counts as unreachable.
@@ -87,7 +86,7 @@ impl NodeView {
             broker_connector: SetOnce::default(),
             tiered: SetOnce::default(),
             applies_resources: SetOnce::default(),
-            has_unapplied_resources: AtomicBool::new(false),
+            unapplied_resources: Mutex::default(),
             broker: SetOnce::default(),
             unreachable: Mutex::default(),
             stopping: SetOnce::default(),

@@ -18,7 +18,6 @@
 use std::collections::{HashMap, HashSet};
 use std::path::Path;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use kafka_protocol::messages::create_topics_request::CreatableTopic;
@@ -62,10 +61,18 @@ const RETRIES_MAX: u32 = 16;
 /// The most lines of the log about differences that stay, or about refused changes.
 const LINES_MAX: usize = 50;
 
+/// In `NodeView::unapplied_resources`, these stand for the whole file and for its schemas. The other
+/// entries are the texts of changes.
+pub(super) const WHOLE_FILE: &str = "the file";
+pub(super) const SCHEMAS: &str = "the schemas";
+
+/// Selects changes of a plan.
+pub(super) type Selection<'a> = &'a (dyn Fn(&Change) -> bool + Sync);
+
 /// The checked resources of the file, of `barnabas dev --topic` and of the variable.
 pub(super) struct Declarations {
     /// The file, unless there is none or it has a mistake.
-    file: Option<Arc<Resources>>,
+    pub(super) file: Option<Arc<Resources>>,
     /// The topics of the flags and of the variable.
     others: Vec<Arc<Resources>>,
     /// `None` without a file.
@@ -150,9 +157,12 @@ impl Declarations {
     ) -> Result<PendingTopics, Fault> {
         let config = node.options.startup_config();
         let default_replicas = usize::try_from(config.default_replication_factor).unwrap_or(1);
-        let unapplied = &view.has_unapplied_resources;
-        unapplied.store(self.has_mistake, Ordering::Relaxed);
-        // A node whose first start was refused has a metadata log too, but no topics.
+        if self.has_mistake {
+            view.unapplied_resources
+                .lock()
+                .insert(WHOLE_FILE.to_owned());
+        }
+        // A node whose first start was refused counts as having run too, but has no topics.
         let has_topics = node.metadata.borrow().image.topics.iter().next().is_some();
         let must_serve = self.has_run && has_topics;
         let file = self.file.map(|it| Source::of_file(node, route, it));
@@ -161,7 +171,7 @@ impl Declarations {
         let all = Vec::from_iter(file.into_iter().chain(others));
         let mut sources = Vec::new();
         for mut source in all {
-            let (plan, failures) = source.apply(|it| it.placement().is_none()).await?;
+            let (plan, failures) = source.apply(&|it| it.placement().is_none()).await?;
             // A refused topic or group stops no node. Its cause may be a name or an option that a
             // client has chosen, and no client may keep all brokers from starting.
             if !must_serve && failures.iter().any(|it| it.change.sets_access()) {
@@ -228,7 +238,7 @@ impl PendingTopics {
         }
         let brokers = broker_counts(&self.node.metadata.borrow().image);
         for source in &mut self.sources {
-            let (plan, failures) = source.apply(|_| true).await?;
+            let (plan, failures) = source.apply(&|_| true).await?;
             wait_for_new_partitions(&self.node, &plan, &failures).await;
             let lacks_brokers =
                 |it: &Failure| it.refusal.code == ErrorCode::InvalidReplicationFactor;
@@ -253,6 +263,7 @@ impl PendingTopics {
 /// The resources of the file or the variable, with the client that names them in the audit log.
 pub(super) struct Source {
     resources: Arc<Resources>,
+    is_file: bool,
     /// Whether what has left the source is revoked.
     revokes: bool,
     admin: Admin<LocalTransport>,
@@ -265,6 +276,7 @@ impl Source {
         let client = LocalClient::new(node.clone(), route, Principal::DECLARED, client_id);
         Self {
             resources,
+            is_file: false,
             revokes: false,
             admin: Admin::new(LocalTransport(client)),
             metadata: node.metadata.clone(),
@@ -277,6 +289,7 @@ impl Source {
         resources: Arc<Resources>,
     ) -> Self {
         Self {
+            is_file: true,
             revokes: node
                 .options
                 .startup_config()
@@ -288,7 +301,7 @@ impl Source {
     /// Makes the selected changes. Returns the plan, and the failures that waiting cannot end.
     pub(super) async fn apply(
         &mut self,
-        select: fn(&Change) -> bool,
+        select: Selection<'_>,
     ) -> Result<(Plan, Vec<Failure>), Fault> {
         let (plan, mut failures) = self.send_plan(select).await?;
         if plan
@@ -296,17 +309,14 @@ impl Source {
             .iter()
             .any(|it| matches!(it, Change::Revoke(_)))
         {
-            let (_, of_releases) = self.send_plan(Change::concerns_claim).await?;
+            let (_, of_releases) = self.send_plan(&Change::concerns_claim).await?;
             failures.extend(of_releases);
         }
         Ok((plan, failures))
     }
 
     /// Plans and sends the selected changes, again after a failure that may pass.
-    async fn send_plan(
-        &mut self,
-        select: fn(&Change) -> bool,
-    ) -> Result<(Plan, Vec<Failure>), Fault> {
+    async fn send_plan(&mut self, select: Selection<'_>) -> Result<(Plan, Vec<Failure>), Fault> {
         let mut retries = Retries::new();
         loop {
             let resources = self.resources.clone();
@@ -343,8 +353,9 @@ impl Source {
         if failures.iter().any(Failure::lacks_claims) {
             info!("nothing can be revoked until the active controller runs this release");
         }
-        if !failures.is_empty() && !self.resources.is_variable {
-            view.has_unapplied_resources.store(true, Ordering::Relaxed);
+        if self.is_file {
+            let changes = failures.iter().map(|it| it.change.to_string());
+            view.unapplied_resources.lock().extend(changes);
         }
     }
 

@@ -1,21 +1,23 @@
 //! Follows the file of declared resources, and the files that it names, while the broker runs.
 //!
-//! The file is applied when it has changed, and again while any part of it fails. It is not applied
-//! when the cluster changes: brokers get a new file at different times, and would undo each other's
-//! work. A file with a mistake changes nothing.
+//! The file is applied when it has changed. It is not applied when the cluster changes: brokers get a
+//! new file at different times, and would undo each other's work. A file with a mistake changes
+//! nothing. Of a file that the cluster refuses in part, only that part is tried again, since the rest
+//! would undo what an operator has changed since.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
-use super::declared::{self, Source};
+use super::declared::{self, SCHEMAS, Source, WHOLE_FILE};
 use super::parts::NodeParts;
 use super::registry;
 use barnabas_admin::declared::file::FileVersions;
+use barnabas_admin::declared::plan::Change;
 use barnabas_admin::declared::resources::Resources;
+use barnabas_admin::declared::revocation;
 use barnabas_api_common::context::BrokerServices;
-use barnabas_base::logging::info;
+use barnabas_base::logging::{info, warn};
 use barnabas_client::ControllerRoute;
 use barnabas_http::NodeView;
 use barnabas_metadata::claims;
@@ -31,8 +33,13 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(5);
 const SETTLING_TIME: Duration = Duration::from_secs(1);
 const RETRY_INTERVAL: Duration = Duration::from_secs(30);
 
-/// Follows the file until the node stops. `versions` are those that the start has read.
-pub(super) fn start(node: &NodeParts, route: &ControllerRoute, versions: FileVersions) {
+/// Follows the file until the node stops. `versions` and `resources` are what the start has read.
+pub(super) fn start(
+    node: &NodeParts,
+    route: &ControllerRoute,
+    versions: FileVersions,
+    resources: Option<Arc<Resources>>,
+) {
     let Some(broker) = node.view.broker.get().cloned() else {
         return;
     };
@@ -50,6 +57,7 @@ pub(super) fn start(node: &NodeParts, route: &ControllerRoute, versions: FileVer
         view: node.view.clone(),
         has_authorizer: node.authorizer.is_some(),
         versions: Arc::new(versions),
+        resources: resources.unwrap_or_default(),
         retry_at: clock::now() + RETRY_INTERVAL,
         problems: Vec::new(),
     };
@@ -64,8 +72,17 @@ struct FileFollower {
     has_authorizer: bool,
     /// The files as they were last read.
     versions: Arc<FileVersions>,
+    /// The last file without a mistake.
+    resources: Arc<Resources>,
     retry_at: Instant,
     /// The mistakes or refusals of the last attempt, which are in the log.
+    problems: Vec<String>,
+}
+
+/// What an attempt has left undone, and the messages about that.
+#[derive(Default)]
+struct Attempt {
+    unapplied: BTreeSet<String>,
     problems: Vec<String>,
 }
 
@@ -73,24 +90,28 @@ impl FileFollower {
     async fn run(mut self) {
         loop {
             clock::sleep(CHECK_INTERVAL).await;
-            let is_unapplied = self.view.has_unapplied_resources.load(Ordering::Relaxed);
-            let is_retry_due = is_unapplied && clock::now() >= self.retry_at;
-            if !(is_retry_due || self.have_files_changed().await) {
+            let unapplied = self.view.unapplied_resources.lock().clone();
+            let is_retry_due = !unapplied.is_empty() && clock::now() >= self.retry_at;
+            let needs_reading = is_retry_due && unapplied.contains(WHOLE_FILE);
+            let attempt = if needs_reading || self.have_files_changed().await {
+                match self.read_settled_files().await {
+                    None => return,
+                    Some(Ok(resources)) => self.apply_new(resources).await,
+                    Some(Err(problems)) => Attempt {
+                        unapplied: [WHOLE_FILE.to_owned()].into(),
+                        problems,
+                    },
+                }
+            } else if is_retry_due {
+                self.apply(Some(&unapplied)).await
+            } else {
                 continue;
-            }
-            let Some(read) = self.read_settled_files().await else {
-                return;
             };
-            let (is_applied, problems) = match read {
-                Ok(resources) => self.apply(Arc::new(resources)).await,
-                Err(mistakes) => (false, mistakes),
-            };
-            if problems != self.problems {
-                declared::log_errors(&problems);
+            if attempt.problems != self.problems {
+                declared::log_errors(&attempt.problems);
             }
-            self.problems = problems;
-            let flag = &self.view.has_unapplied_resources;
-            flag.store(!is_applied, Ordering::Relaxed);
+            self.problems = attempt.problems;
+            *self.view.unapplied_resources.lock() = attempt.unapplied;
             self.retry_at = clock::now() + RETRY_INTERVAL;
         }
     }
@@ -116,22 +137,60 @@ impl FileFollower {
         }
     }
 
-    /// Returns whether all changes were made, and the refusals for the log.
-    async fn apply(&self, resources: Arc<Resources>) -> (bool, Vec<String>) {
-        let topics = declared::creatable_topics(&resources);
-        self.broker.declared_topics.write().extend(topics);
+    async fn apply_new(&mut self, resources: Resources) -> Attempt {
+        let former = std::mem::replace(&mut self.resources, Arc::new(resources));
+        self.replace_creatable_topics(&former);
+        let node = &self.broker.node;
+        if node
+            .options
+            .startup_config()
+            .declared_resources_revoke_enable
+        {
+            let image = node.metadata.borrow().image.clone();
+            let staying = revocation::staying(&former, &self.resources, &image);
+            if let Some(first) = staying.first() {
+                warn!(
+                    resources = staying.len(),
+                    "what has left the file stays, because the file has not created it; to revoke \
+                     it, {first} by hand"
+                );
+            }
+        }
+        self.apply(None).await
+    }
+
+    fn replace_creatable_topics(&self, former: &Resources) {
+        let mut topics = self.broker.declared_topics.write();
+        for topic in &former.topics {
+            topics.remove(&topic.name);
+        }
+        topics.extend(declared::creatable_topics(&self.resources));
+    }
+
+    /// Applies the whole file, or `only` the parts with these texts.
+    async fn apply(&self, only: Option<&BTreeSet<String>>) -> Attempt {
+        let is_wanted = |part: &str| only.is_none_or(|it| it.contains(part));
+        let select = |change: &Change| is_wanted(&change.to_string());
+        let resources = &self.resources;
         let mut source = Source::of_file(&self.broker.node, &self.route, resources.clone());
-        let Ok((plan, failures)) = source.apply(|_| true).await else {
-            return (false, Vec::new());
+        let Ok((plan, failures)) = source.apply(&select).await else {
+            return Attempt::default();
         };
-        if self.problems.is_empty() || failures.is_empty() {
+        if only.is_none() {
             source.log_plan(&plan);
         }
-        let mut problems = source.describe(&failures);
-        if !resources.schemas.is_empty() {
-            problems.extend(registry::apply_declared(&self.broker.registry, &resources).await);
+        let mut attempt = Attempt {
+            unapplied: failures.iter().map(|it| it.change.to_string()).collect(),
+            problems: source.describe(&failures),
+        };
+        if !resources.schemas.is_empty() && is_wanted(SCHEMAS) {
+            let refusals = registry::apply_declared(&self.broker.registry, resources).await;
+            if !refusals.is_empty() {
+                attempt.unapplied.insert(SCHEMAS.to_owned());
+            }
+            attempt.problems.extend(refusals);
         }
-        (failures.is_empty() && problems.is_empty(), problems)
+        attempt
     }
 }
 

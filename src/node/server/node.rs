@@ -102,7 +102,10 @@ impl Node {
             .declared
             .as_ref()
             .and_then(Declarations::with_schemas);
-        let declared_files = inputs.declared.as_mut().and_then(|it| it.versions.take());
+        let declared_files = inputs.declared.as_mut().and_then(|it| {
+            let versions = it.versions.take()?;
+            Some((versions, it.file.clone()))
+        });
         let mut registered = None;
         if roles.controller {
             let records = inputs.first_records;
@@ -136,8 +139,8 @@ impl Node {
         if let Some((ports, services)) = inputs.registry_ports.zip(parts.view.broker.get()) {
             user_ports = Box::pin(ports.open(&parts, &services.registry, schemas)).await?;
         }
-        if let Some(versions) = declared_files {
-            declared_changes::start(&parts, &route, versions);
+        if let Some((versions, resources)) = declared_files {
+            declared_changes::start(&parts, &route, versions, resources);
         }
         let console = console::create(&parts, &route)?;
         if let Some((port, console)) = inputs.console_port.zip(console.clone()) {
@@ -266,7 +269,8 @@ async fn check(
         warn!("{warning}");
     }
     // `barnabas dev` is for tests, which should not pass without their resources.
-    let has_run = dev.is_none() && preflight::has_metadata_log(&config);
+    let metadata_dir = config.metadata_dir().filter(|_| dev.is_none());
+    let has_run = metadata_dir.is_some_and(|it| barnabas_quorum::has_run_on(it.as_ref()));
     let dev_topics = dev.map_or(&[][..], |it| &it.topics);
     let declared = Declarations::read(&config, authorizer.is_some(), dev_topics, has_run)?;
     for mistake in unusable_options::reset(&mut config) {

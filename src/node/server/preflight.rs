@@ -13,7 +13,6 @@ use barnabas_config::spelling::Misspelling;
 use barnabas_config::{BrokerConfig, ConfigError, Membership};
 use barnabas_log::dirs::log_dir::{NodeIdentity, identity_mismatch};
 use barnabas_log::layout::{META_PROPERTIES, MetaProperties, PARTITION_METADATA};
-use barnabas_metadata::names::CLUSTER_METADATA_TOPIC;
 use barnabas_metadata::record::Record;
 use barnabas_os::disk::Disk;
 use barnabas_os::random;
@@ -194,16 +193,6 @@ pub(super) struct StartPlan {
     pub(super) empty_dirs: Vec<PathBuf>,
     /// The first records of a new cluster, if `format` has written any.
     pub(super) bootstrap_records: Option<Vec<Record>>,
-}
-
-/// Whether the node has run before, which formatting alone does not show.
-pub(super) fn has_metadata_log(config: &BrokerConfig) -> bool {
-    let first_segment = |dir: String| {
-        let log = Path::new(&dir).join(format!("{CLUSTER_METADATA_TOPIC}-0"));
-        let entries = Disk.list(&log).ok()?;
-        entries.into_iter().find(|it| it.name.ends_with(".log"))
-    };
-    config.metadata_dir().and_then(first_segment).is_some()
 }
 
 /// Reads the directories of a node and checks its options against them.

@@ -1,12 +1,12 @@
 //! Creates the schema registry of a broker, registers the declared schemas, and opens its ports.
 
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use futures_util::future::BoxFuture;
 use tokio::sync::oneshot;
 
+use super::declared::SCHEMAS;
 use super::fault::Fault;
 use super::parts::NodeParts;
 use barnabas_admin::declared::resources::Resources;
@@ -114,7 +114,7 @@ impl BoundPorts {
             node.tasks
                 .spawn_until_stopped("declared-schemas", async move {
                     if !register_declared(&api, &resources).await {
-                        view.has_unapplied_resources.store(true, Ordering::Relaxed);
+                        view.unapplied_resources.lock().insert(SCHEMAS.to_owned());
                     }
                     drop(done);
                 });

@@ -62,6 +62,21 @@ impl Plan {
     }
 }
 
+/// The revocations that will not happen although the resources have left the file, since they have no
+/// claim.
+pub fn staying(former: &Resources, present: &Resources, image: &MetadataImage) -> Vec<Change> {
+    let mut left: BTreeSet<_> = declared(former).map(|it| it.claim()).collect();
+    let claimed = claims::of_image(image).into_iter();
+    for claim in declared(present).map(|it| it.claim()).chain(claimed) {
+        left.remove(&claim);
+    }
+    if left.is_empty() {
+        return Vec::new();
+    }
+    let staying = existing_in(image).filter(|it| left.contains(&it.claim()));
+    staying.map(Change::Revoke).collect()
+}
+
 fn declared(resources: &Resources) -> impl Iterator<Item = Revocable> {
     let passwords = resources.users.iter().flat_map(|user| {
         let mechanisms = user.mechanisms.iter();

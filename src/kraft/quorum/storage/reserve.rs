@@ -6,10 +6,17 @@
 use std::io;
 use std::path::Path;
 
+use super::snapshot::PARTITION_DIR;
 use barnabas_os::disk::{Disk, is_full};
 use barnabas_os::reserve::{self, Spending};
 
 pub(crate) const FILE: &str = "quorum-reserve";
+
+/// Whether Barnabas has run on this metadata directory. Neither `format` nor Apache Kafka creates the
+/// reserve.
+pub fn has_run_on(metadata_dir: &Path) -> bool {
+    Disk.exists(&metadata_dir.join(PARTITION_DIR).join(FILE))
+}
 
 /// Repeats a write to `path` while it lacks space and the reserve beside that file has some.
 pub(crate) fn with_reserve<T>(

@@ -2,7 +2,6 @@
 
 use std::io;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 use tokio::sync::Mutex;
@@ -140,7 +139,7 @@ impl History {
             super::registry::collect(out, &broker.registry);
             let is_unreachable = node.unreachable.lock().is_some();
             out.add(Metric::Unreachable, &[], i64::from(is_unreachable));
-            let is_unapplied = node.has_unapplied_resources.load(Ordering::Relaxed);
+            let is_unapplied = !node.unapplied_resources.lock().is_empty();
             out.add(Metric::UnappliedResources, &[], i64::from(is_unapplied));
         }
         let broker = node.broker.get().map(|it| &it.node);

@@ -231,6 +231,7 @@ fn a_running_broker_revokes_only_what_its_file_has_created() {
     write(&node, "resources.yaml", ADMIN);
     node.wait_for_log("closed the connections of a revoked user");
     node.wait_for_log("Failed authentication");
+    node.wait_for_log("delete ACL ALLOW User:billing READ on TOPIC orders by hand");
     let acls = run_tool("acls --list");
     assert_contains(&acls, &["User:ann", "User:billing, host=*, operation=READ"]);
     assert!(!acls.contains("WRITE"), "{acls}");
@@ -262,6 +263,28 @@ fn turning_revocation_on_adopts_what_is_declared() {
     assert!(!users.contains("billing"), "{users}");
     let acls = tool(&node, true, &["acls", "--list"]).expect_success();
     assert!(!acls.stdout.contains("billing"), "{}", acls.stdout);
+}
+
+#[test]
+fn a_refused_change_is_tried_again_without_the_rest_of_the_file() {
+    skip_unless_barnabas!();
+    let mut node = Broker::start();
+    let server = HttpServer::enable(&mut node);
+    let mut client = Connection::open(&node);
+    topics::create_topic(&mut client, "a.b", &[]);
+    node.stop();
+    declare(
+        &mut node,
+        "topics: {a_b: , kept: {config: {retention.ms: 1000}}}",
+    );
+    node.restart();
+    server.wait_for("/metrics", "\nbarnabas_declared_resources_unapplied 1");
+    let mut client = Connection::open(&node);
+    topics::set_option(&mut client, "kept", "retention.ms", "999000");
+    topics::delete_topic(&mut client, "a.b");
+    server.wait_for("/metrics", "\nbarnabas_declared_resources_unapplied 0");
+    assert_contains(&describe(&node, false, "a_b"), &["PartitionCount: 1"]);
+    assert_contains(&describe(&node, false, "kept"), &["retention.ms=999000"]);
 }
 
 #[test]

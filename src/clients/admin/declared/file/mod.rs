@@ -80,7 +80,9 @@ fn read_with(
     let name = path.display();
     let text = read_text(path, FILE_BYTES_MAX).map_err(|why| vec![format!("{name} {why}")])?;
     // A shell empties a file long before the program whose output it gets has written any.
-    if text.is_empty() && node.is_some_and(|it| it.config.declared_resources_revoke_enable) {
+    let mut lines = text.lines().map(str::trim);
+    let is_empty = lines.all(|it| it.is_empty() || it.starts_with('#') || it == "---");
+    if is_empty && node.is_some_and(|it| it.config.declared_resources_revoke_enable) {
         let remedy = "to revoke all that it has declared, write {} into it";
         return Err(vec![format!("{name} is empty; {remedy}")]);
     }
