@@ -222,6 +222,7 @@ impl Manual {
             .split("```")
             .next()
             .unwrap()
+            .replace("://:", "://host1:")
             .replace("//host1", &format!("//host{id}"));
         for ((node, port), actual) in &self.ports {
             text = text.replace(
