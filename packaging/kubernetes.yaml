@@ -130,7 +130,7 @@ spec:
             terminationGracePeriodSeconds: 30
           # Updates and drains go on when a pod is ready, so it must have caught up by then.
           readinessProbe:
-            httpGet: { path: "/can-serve?synced", port: http }
+            httpGet: { path: "/readyz?can-serve&synced", port: http }
             timeoutSeconds: 5
             periodSeconds: 5
           # A rolling update ignores the disruption budget, and begins even while another pod is down.

@@ -74,7 +74,7 @@ affinity: {}
 networkPolicy:
   # Admits only the nodes, the chart's own jobs, outside clients on port 9094, and the sources below.
   enabled: false
-  # Who reaches the brokers, the registry and the console. The default is all pods of the namespace.
+  # Who reaches the brokers, the registry and the console. The default is all pods of the namespace, and [] is none.
   clients: [{ podSelector: {} }]
   # Who reaches the metrics and health checks on port 9404.
   monitoring: [{ podSelector: {} }]

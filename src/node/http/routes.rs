@@ -26,8 +26,7 @@ const LOGGER: &str = "barnabas::http::routes";
 const SCRAPES_MAX: usize = 8;
 /// The text format of Prometheus.
 const METRICS_CONTENT_TYPE: &str = "text/plain; version=0.0.4; charset=utf-8";
-const PATHS: &str =
-    "the paths are /metrics, /healthz, /readyz, /can-serve, /can-stop and /can-shrink\n";
+const PATHS: &str = "the paths are /metrics, /healthz, /readyz, /can-stop and /can-shrink\n";
 
 /// What the handlers share.
 struct Handlers {
@@ -51,7 +50,6 @@ pub(super) fn router(node: Arc<NodeView>) -> Router {
         .route("/metrics", get(scrape))
         .route(Question::Live.path(), get(live))
         .route(Question::Ready.path(), get(ready))
-        .route(Question::CanServe.path(), get(can_serve))
         .route(Question::CanStop.path(), get(can_stop))
         .route(Question::CanShrink.path(), get(can_shrink))
         .fallback((StatusCode::NOT_FOUND, PATHS))
@@ -71,23 +69,18 @@ async fn live() -> Response {
     respond(&Answer::unless(Question::Live, Vec::new()))
 }
 
+/// Serves `/readyz`. Unknown parameters are ignored, since some probes add their own. So that a
+/// misspelled `synced` is not ignored too, any parameter that begins with `sync` counts.
 async fn ready(State(handlers): State<Arc<Handlers>>, uri: Uri) -> Response {
-    let answer = handlers.readiness.ready(&handlers.node, needs_sync(&uri));
-    respond(&answer.await)
-}
-
-async fn can_serve(State(handlers): State<Arc<Handlers>>, uri: Uri) -> Response {
-    let answer = handlers
-        .readiness
-        .can_serve(&handlers.node, needs_sync(&uri));
-    respond(&answer.await)
-}
-
-/// Whether the query has `synced`. Unknown parameters are ignored, since some probes add their own.
-/// So that a misspelled one is not ignored too, any parameter that begins with `sync` counts.
-fn needs_sync(uri: &Uri) -> bool {
-    let mut parameters = uri.query().unwrap_or_default().split('&');
-    parameters.any(|it| it.starts_with("sync"))
+    let parameters = || uri.query().unwrap_or_default().split('&');
+    let needs_sync = parameters().any(|it| it.starts_with("sync"));
+    let readiness = &handlers.readiness;
+    let answer = if parameters().any(|it| it == "can-serve") {
+        readiness.can_serve(&handlers.node, needs_sync).await
+    } else {
+        readiness.ready(&handlers.node, needs_sync).await
+    };
+    respond(&answer)
 }
 
 async fn can_stop(State(handlers): State<Arc<Handlers>>, uri: Uri) -> Response {

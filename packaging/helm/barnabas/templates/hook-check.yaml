@@ -6,11 +6,11 @@
 {{- $hasSameResources := eq (get $installed "resources.yaml" | trim) $resources }}
 {{- $hasSameMinIsr := eq (dig "min.insync.replicas" $minIsr $installed) $minIsr }}
 {{- $events := ternary "pre-rollback" "pre-rollback,pre-upgrade" (and $hasSameResources $hasSameMinIsr) }}
-{{- /* Options and schemas may name files in these volumes. A claim or a machine's directory may not be shareable. */}}
+{{- /* Schemas may name files in these volumes. The same upgrade may create them, so the hook does not wait for them. */}}
 {{- $extraVolumes := dict }}
-{{- range .Values.extraVolumes }}
-{{- if or .configMap .secret .projected .csi }}
-{{- $_ := set $extraVolumes .name . }}
+{{- range $volume := .Values.extraVolumes }}
+{{- range $kind := keys (pick $volume "configMap" "secret") }}
+{{- $_ := dict "name" $volume.name $kind (merge (dict "optional" true) (get $volume $kind)) | set $extraVolumes $volume.name }}
 {{- end }}
 {{- end }}
 apiVersion: v1
@@ -55,9 +55,6 @@ spec:
             {{- include "barnabas.optionArguments" . | trim | nindent 12 }}
           env:
             - { name: NODE_ID, value: "0" }
-            {{- range .Values.extraEnv }}
-            - {{ toJson . }}
-            {{- end }}
           volumeMounts:
             - { name: resources, mountPath: /mnt/resources, readOnly: true }
             - { name: installed, mountPath: /mnt/installed, readOnly: true }

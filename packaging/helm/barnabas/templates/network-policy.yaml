@@ -1,4 +1,6 @@
 {{- $policy := .Values.networkPolicy | default dict }}
+{{- /* `helm upgrade --reuse-values` lacks the defaults that the installed chart did not have. */}}
+{{- $namespace := list (dict "podSelector" dict) }}
 {{- if $policy.enabled }}
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
@@ -20,7 +22,7 @@ spec:
             matchLabels: { {{ include "barnabas.toolSelector" . }} }
       ports: [{ port: 9092 }, { port: 9404 }]
     {{- /* A rule without sources would admit everyone. */}}
-    {{- with $policy.clients }}
+    {{- with dig "clients" $namespace $policy }}
     - from: {{ toJson . }}
       ports:
         - port: 9092
@@ -31,7 +33,7 @@ spec:
         - port: 8080
         {{- end }}
     {{- end }}
-    {{- with $policy.monitoring }}
+    {{- with dig "monitoring" $namespace $policy }}
     - from: {{ toJson . }}
       ports: [{ port: 9404 }]
     {{- end }}

@@ -116,7 +116,7 @@ spec:
           {{- end }}
           # It fails in maintenance, so a mistaken rollback to such a revision ends after one pod.
           readinessProbe:
-            httpGet: { path: "/can-serve?synced", port: http }
+            httpGet: { path: "/readyz?can-serve&synced", port: http }
             timeoutSeconds: 5
             periodSeconds: 2
           env:

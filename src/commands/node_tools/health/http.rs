@@ -35,7 +35,7 @@ pub(crate) async fn ask(address: &HttpAddress, question: Question, query: Option
         path += &format!("?{query}");
     }
     let limit = match question {
-        Question::Live | Question::Ready | Question::CanServe | Question::CanShrink => TIMEOUT,
+        Question::Live | Question::Ready | Question::CanShrink => TIMEOUT,
         Question::CanStop => CAN_STOP_TIMEOUT,
     };
     let cause = match clock::timeout(limit, get(&address, &path)).await {

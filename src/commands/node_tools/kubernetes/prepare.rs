@@ -19,7 +19,7 @@ pub(super) const SERVER_FILE: &str = "server.properties";
 pub(super) const CLIENT_FILE: &str = "client.properties";
 const LOGIN_MODULES: &str = "org.apache.kafka.common.security";
 
-#[derive(Debug, Args)]
+#[derive(Clone, Debug, Args)]
 pub struct PrepareArgs {
     /// Where to write the files.
     #[arg(long, value_name = "DIRECTORY")]
@@ -29,7 +29,7 @@ pub struct PrepareArgs {
     node_id: Option<u16>,
     /// An option for server.properties; can be repeated. Only voters keep the listener CONTROLLER.
     #[arg(long = "option", value_name = "KEY=VALUE", value_parser = parse_override)]
-    options: Vec<(String, String)>,
+    pub(super) options: Vec<(String, String)>,
     /// An option for client.properties; can be repeated.
     #[arg(long = "client-option", value_name = "KEY=VALUE", value_parser = parse_override)]
     client_options: Vec<(String, String)>,

@@ -38,7 +38,10 @@ pub(super) async fn run(args: &UpgradeArgs) -> Result<(), String> {
         print_line("The Secret with the passwords does not exist yet, so nothing is checked.");
         return Ok(());
     }
-    prepare::run(&args.pod).await?;
+    // The hook lacks the variables and files to which placeholders refer.
+    let mut pod = args.pod.clone();
+    pod.options.retain(|(_, value)| !value.contains("${"));
+    prepare::run(&pod).await?;
     let config = barnabas_settings::load_file(&args.pod.output.join(prepare::SERVER_FILE))?;
     check_resources(&config)?;
     let former = installed::read(&args.installed.join(MIN_ISR))?;

@@ -19,9 +19,6 @@ pub enum Question {
     Live,
     /// The node can do its job.
     Ready,
-    /// The node can answer clients, even if a full disk keeps it from storing their records.
-    #[value(skip)]
-    CanServe,
     /// All partitions and the quorum stay available without the node.
     CanStop,
     /// No broker from some id on has replicas.
@@ -34,7 +31,6 @@ impl Question {
         match self {
             Self::Live => "/healthz",
             Self::Ready => "/readyz",
-            Self::CanServe => "/can-serve",
             Self::CanStop => "/can-stop",
             Self::CanShrink => "/can-shrink",
         }
@@ -47,8 +43,6 @@ impl Question {
             (Self::Live, false) => "not live",
             (Self::Ready, true) => "ready",
             (Self::Ready, false) => "not ready",
-            (Self::CanServe, true) => "can serve",
-            (Self::CanServe, false) => "cannot serve",
             (Self::CanStop, true) => "can stop",
             (Self::CanStop, false) => "cannot stop",
             (Self::CanShrink, true) => "can shrink",

@@ -92,7 +92,7 @@ impl ReadinessCheck {
                 reasons = full_disks;
             }
         }
-        Answer::unless(Question::CanServe, reasons)
+        Answer::unless(Question::Ready, reasons)
     }
 
     fn reasons_of_sync(&self, node: &NodeView) -> Vec<String> {

@@ -87,7 +87,7 @@ fn nodes_with_full_disks_can_serve_records_and_schemas() {
     disks.iter().for_each(SmallFileSystem::fill);
     for (server, registry) in servers.iter().zip(&registries) {
         server.wait_for("/readyz", "is full");
-        assert_eq!(server.get("/can-serve?synced"), "200 can serve\n");
+        assert_eq!(server.get("/readyz?can-serve&synced"), "200 ready\n");
         let schema = http::get(registry, "/schemas/ids/1").unwrap();
         assert!(schema.body.contains("long"), "{}", schema.body);
     }

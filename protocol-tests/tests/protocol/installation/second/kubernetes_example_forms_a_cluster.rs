@@ -179,7 +179,7 @@ fn three_pods_become_ready_and_outlast_the_loss_of_one() {
     manifest.wait_for_probe(0, "readinessProbe", "503 ");
     pods.extend([1, 2].map(|pod| manifest.start(pod)));
     for pod in 0..3 {
-        manifest.wait_for_probe(pod, "readinessProbe", "200 can serve");
+        manifest.wait_for_probe(pod, "readinessProbe", "200 ready");
     }
     manifest.kcat(0, &["-P"], b"hello\n");
     let described = manifest.kcat(0, &["-L"], b"");
@@ -190,6 +190,6 @@ fn three_pods_become_ready_and_outlast_the_loss_of_one() {
     assert!(pods[0].wait_for_exit(LIMIT).success());
     manifest.kcat(1, &["-P"], b"again\n");
     pods[0] = manifest.start(0);
-    manifest.wait_for_probe(0, "readinessProbe", "200 can serve");
+    manifest.wait_for_probe(0, "readinessProbe", "200 ready");
     assert_eq!(manifest.kcat(0, &["-C", "-c2"], b""), "hello\nagain\n");
 }

@@ -154,7 +154,7 @@ fn the_values_of_other_charts_have_their_effect() {
         (
             "networkPolicy.enabled=true,networkPolicy.monitoring=null",
             "port: 9404 }]",
-            1,
+            2,
         ),
     ] {
         let all = shell.ask(&format!("helm template one {CHART} --set '{values}'"));

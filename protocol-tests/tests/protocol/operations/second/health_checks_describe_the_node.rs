@@ -62,7 +62,7 @@ fn responses_are_plain_text_and_wrong_requests_are_explained() {
             "--get",
             "/health",
             404,
-            "/healthz, /readyz, /can-serve, /can-stop and /can-shrink\n",
+            "/healthz, /readyz, /can-stop and /can-shrink\n",
         ),
         ("-XPOST", "/can-stop", 405, "allow: GET,HEAD\r\n"),
         ("--get", "/can-stop?force", 400, "?accept-unavoidable\n"),
