@@ -19,6 +19,8 @@ use crate::process::RunningProgram;
 
 /// The image of the manifest in `fixtures/kubernetes`.
 const PREVIOUS_IMAGE: &str = "barnabas:0.5.0";
+/// The image of the first release of the chart.
+const FIRST_CHART_IMAGE: &str = "barnabas:0.6.0";
 
 pub(super) struct Sandbox {
     pub(super) pod: Value,
@@ -71,8 +73,10 @@ impl Sandbox {
     }
 
     fn enter(&self, container: &Value) -> Command {
+        let named_by = |variable| PathBuf::from(std::env::var_os(variable).expect(variable));
         let program = match text(&container["image"]) {
-            PREVIOUS_IMAGE => PathBuf::from(std::env::var_os("BARNABAS_PREVIOUS_BIN").unwrap()),
+            PREVIOUS_IMAGE => named_by("BARNABAS_PREVIOUS_BIN"),
+            FIRST_CHART_IMAGE => named_by("BARNABAS_FIRST_CHART_BIN"),
             _ => binary(),
         };
         let root = self.root.display();

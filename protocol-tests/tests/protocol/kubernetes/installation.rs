@@ -44,11 +44,15 @@ fn has_name(pod: &str) -> bool {
     format!("{pod}.{DOMAIN}:0").to_socket_addrs().is_ok()
 }
 
-/// Writes `tls.key`, and `tls.crt` with the names that the page demands.
+/// Writes `tls.key` and `tls.crt`.
 pub(super) fn certify(cluster: &Kubernetes) {
+    cluster.shell.certify("tls", &certified_names());
+}
+
+/// The extension with the names that the page demands.
+pub(super) fn certified_names() -> String {
     let services = "DNS:barnabas-bootstrap.streams.svc,DNS:barnabas-http.streams.svc";
-    let names = format!("subjectAltName=DNS:{DOMAIN},DNS:*.{DOMAIN},{services}");
-    cluster.shell.certify("tls", &names);
+    format!("subjectAltName=DNS:{DOMAIN},DNS:*.{DOMAIN},{services}")
 }
 
 pub(super) fn create_secret(name: &str, data: &Value) {

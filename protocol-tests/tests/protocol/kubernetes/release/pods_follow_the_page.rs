@@ -355,6 +355,51 @@ fn the_domain_and_the_minimum_of_replicas_change_in_an_update() {
 }
 
 #[test]
+fn a_release_of_the_first_chart_upgrades_with_its_data_and_revokes_its_users() {
+    if std::env::var_os("BARNABAS_FIRST_CHART_BIN").is_none() {
+        return skip("BARNABAS_FIRST_CHART_BIN names no binary of Barnabas 0.6.0");
+    }
+    let Some(cluster) = Kubernetes::start() else {
+        return;
+    };
+    let repository = concat!(env!("CARGO_MANIFEST_DIR"), "/..");
+    cluster.ask(&format!(
+        "mkdir first && git -C '{repository}' archive 866849bb packaging/helm | tar -xC first"
+    ));
+    certify(&cluster);
+    cluster.follow(block("TLS and users", 0));
+    let values = page().section("TLS and users").blocks_in("yaml")[0];
+    let more = "topics: {orders: {}}\nminReadySeconds: 0\n";
+    cluster
+        .shell
+        .write("values.yaml", &format!("{values}{more}"));
+    cluster.ask(&format!(
+        "helm install barnabas first/{CHART} --values values.yaml --wait"
+    ));
+    cluster.ask(&format!(
+        "seq 3 | kcat -b barnabas-0.{DOMAIN}:9092 -P -t orders -p 0 -X security.protocol=SASL_SSL \
+         -X ssl.ca.location=ca.crt -X sasl.mechanism=SCRAM-SHA-512 -X sasl.username=shop \
+         -X sasl.password=$(kubectl get secret barnabas-users -o jsonpath={{.data.shop}} | base64 -d)"
+    ));
+    assert!(cluster.tool("--version").contains(" 0.6.0"));
+
+    cluster.ask(&format!("{UPGRADE} --wait"));
+    cluster.ask(ROLLOUT);
+    expect_orders(&cluster);
+    let metrics = format!("curl --silent http://barnabas-2.{DOMAIN}:9404/metrics");
+    wait_until("the users are adopted", || {
+        let text = cluster.ask(&metrics);
+        text.contains("\nbarnabas_declared_resources_unapplied 0")
+    });
+    cluster.ask(&format!("{UPGRADE} --set users=null"));
+    wait_until("the user is revoked", || {
+        let users = cluster.tool("configs --describe --entity-type users");
+        !users.contains("shop") && !cluster.tool("acls --list").contains("shop")
+    });
+    expect_orders(&cluster);
+}
+
+#[test]
 fn the_chart_adopts_the_manifest_of_the_previous_release() {
     if std::env::var_os("BARNABAS_PREVIOUS_BIN").is_none() {
         return skip("BARNABAS_PREVIOUS_BIN names no binary of the previous release");

@@ -3,6 +3,7 @@
 use std::fs;
 use std::time::Duration;
 
+use protocol_tests::certificates::NewCertificate;
 use protocol_tests::kubernetes::{Kubernetes, api};
 use protocol_tests::log_dirs::utf8;
 use protocol_tests::page::commands_of;
@@ -13,7 +14,8 @@ use serde_json::{Value, json};
 
 use crate::kubernetes::backlog;
 use crate::kubernetes::installation::{
-    DOMAIN, ROLLOUT, UPGRADE, add_backup, addresses, block, certify, create_secret, install,
+    DOMAIN, ROLLOUT, UPGRADE, add_backup, addresses, block, certified_names, certify,
+    create_secret, install,
 };
 
 const LOGIN: &str = "-X security.protocol=SASL_SSL -X ssl.ca.location=ca.crt \
@@ -98,13 +100,9 @@ fn while_its_authority_and_its_resources_change() {
     values["users"]["guest"] = json!({"acls": [{"topic": "visits", "operations": ["Write"]}]});
     let password = json!({"stringData": {"guest": "password-of-guest"}});
     api::call("PATCH", "secrets/barnabas-users", &password).unwrap();
-    // The clients trust both authorities, which have the same name as under cert-manager.
-    cluster.ask("mkdir next && cp ca.* next");
-    cluster
-        .shell
-        .certify("ca", "basicConstraints=critical,CA:TRUE");
-    cluster.ask("cat ca.crt next/ca.crt >clients.crt");
     issue_certificate(&cluster);
+    prepare_next_authority(&cluster);
+    cluster.ask("cat ca.crt next/ca.crt >clients.crt");
     install(&cluster, &values);
     let mut shop = Workload::start(Addresses {
         brokers: "barnabas-bootstrap.streams.svc:9092".to_owned(),
@@ -137,8 +135,7 @@ fn while_its_authority_and_its_resources_change() {
     assert_eq!(addresses(), before);
     shop.expect_intact("new resources");
 
-    cluster.ask("cp next/ca.* .");
-    issue_certificate(&cluster);
+    store_certificate(&cluster, "next");
     cluster.ask("kubectl rollout restart statefulset barnabas");
     // The first new pod waits until the others present their new certificates.
     for _ in 0..8 {
@@ -188,11 +185,36 @@ fn declare_shop(cluster: &Kubernetes) -> Value {
 /// Creates or renews the Secret, and returns its certificate.
 fn issue_certificate(cluster: &Kubernetes) -> String {
     certify(cluster);
+    store_certificate(cluster, ".");
+    fs::read_to_string(cluster.shell.home().join("tls.crt")).unwrap()
+}
+
+/// Writes the files of a directory to the Secret.
+fn store_certificate(cluster: &Kubernetes, directory: &str) {
     let create = commands_of(block("TLS and users", 0)).next().unwrap();
     cluster.ask(&format!(
-        "{create} --dry-run=client --output=yaml | kubectl apply --filename -"
+        "cd {directory} && {create} --dry-run=client --output=yaml | kubectl apply --filename -"
     ));
-    fs::read_to_string(cluster.shell.home().join("tls.crt")).unwrap()
+}
+
+/// Creates the directory `next` with a new CA and its certificate. As under cert-manager, the CA has
+/// the name of the former one.
+fn prepare_next_authority(cluster: &Kubernetes) {
+    let directory = cluster.shell.home().join("next");
+    fs::create_dir(&directory).unwrap();
+    for (name, issuer, extensions) in [
+        ("ca", None, "basicConstraints=critical,CA:TRUE"),
+        ("tls", Some("ca"), &certified_names()),
+    ] {
+        let certificate = NewCertificate {
+            name,
+            common_name: name,
+            issuer,
+            extensions,
+            days: 365,
+        };
+        certificate.write(&directory);
+    }
 }
 
 fn log_in_through_the_service(cluster: &Kubernetes) {
