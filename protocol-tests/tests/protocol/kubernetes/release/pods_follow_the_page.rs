@@ -362,7 +362,7 @@ fn a_release_of_the_first_chart_upgrades_with_its_data_and_revokes_its_users() {
     let Some(cluster) = Kubernetes::start() else {
         return;
     };
-    let repository = concat!(env!("CARGO_MANIFEST_DIR"), "/..");
+    let repository = env!("CARGO_MANIFEST_DIR");
     cluster.ask(&format!(
         "mkdir first && git -C '{repository}' archive 866849bb packaging/helm | tar -xC first"
     ));
