@@ -246,12 +246,18 @@ fn restore(mut values: Value, brokers: &str) {
     values["config"] = json!({"backup.interval.ms": 1000});
     install(&cluster, &values);
     write_orders(&cluster);
-    // A cut that has this topic also has the earlier records.
-    cluster.tool("topics --create --topic later");
-    let plan = "kubectl exec barnabas-0 -- barnabas restore --config /etc/barnabas/server.properties --topic later --as copy";
-    wait_until("the records are saved", || {
-        cluster.run(plan).status.success()
-    });
+    // The metadata of a cut is newer than its records, so the first cut with a new topic may lack
+    // earlier records. A later round begins after that cut, and has them.
+    for topic in ["later", "last"] {
+        cluster.tool(&format!("topics --create --topic {topic}"));
+        let plan = format!(
+            "kubectl exec barnabas-0 -- barnabas restore --config /etc/barnabas/server.properties \
+             --topic {topic} --as copy"
+        );
+        wait_until("a cut has the topic", || {
+            cluster.run(&plan).status.success()
+        });
+    }
     cluster.ask("helm uninstall barnabas");
     cluster.ask("kubectl delete persistentvolumeclaims --all");
 
