@@ -40,13 +40,43 @@ impl TieredStorage {
         proven.ok().flatten().ok_or(Fault::Unconfirmed)
     }
 
+    /// Like [`Self::current_metadata`], but takes the image at once and confirms it afterwards. It
+    /// therefore lacks the changes that are made while the voters confirm it, which takes about a
+    /// second. The replicas of this broker may not have applied it yet.
+    pub async fn metadata_of_this_moment(&self) -> Result<PublishedImage, Fault> {
+        let quorum = &self.links.quorum;
+        let image_up_to = async |end_offset: i64| {
+            let mut images = quorum.image();
+            let image = images.wait_for(|it| it.end_offset >= end_offset).await;
+            image.ok().map(|it| it.clone())
+        };
+        let prove = async {
+            if quorum.is_only_voter() {
+                let committed = *quorum.high_watermark().borrow();
+                return image_up_to(committed).await;
+            }
+            let state = self.describe_quorum().await?;
+            let image = image_up_to(end_of(&state)?).await?;
+            self.await_majority(state).await?;
+            Some(image)
+        };
+        let proven = clock::timeout(TIMEOUT, prove).await;
+        proven.ok().flatten().ok_or(Fault::Unconfirmed)
+    }
+
     /// The high watermark of a controller that a majority has followed after this call.
     pub async fn committed_offset(&self) -> Option<i64> {
         let quorum = &self.links.quorum;
         if quorum.is_only_voter() {
             return Some(*quorum.high_watermark().borrow());
         }
-        let mut state = self.describe_quorum().await?;
+        let state = self.describe_quorum().await?;
+        end_of(&self.await_majority(state).await?)
+    }
+
+    /// Waits until a majority has followed the controller after it reported `state`, and returns
+    /// its state at that time.
+    async fn await_majority(&self, mut state: PartitionData) -> Option<PartitionData> {
         // A fetch that the controller handles now may have waited in a socket buffer since before
         // the freeze, and then proves nothing. A voter sends its next fetch only after the
         // response, so a second one does.
@@ -61,13 +91,7 @@ impl TieredStorage {
                     .filter(|it| it.leader_epoch == epoch)?;
             }
         }
-        // A new controller knows the high watermark only later, but its log has all that is
-        // committed.
-        let leader = state
-            .current_voters
-            .iter()
-            .find(|it| it.replica_id == state.leader_id);
-        Some(state.high_watermark.max(leader?.log_end_offset))
+        Some(state)
     }
 
     async fn describe_quorum(&self) -> Option<PartitionData> {
@@ -83,6 +107,16 @@ impl TieredStorage {
             .next();
         state.filter(|it| it.error_code == 0)
     }
+}
+
+/// An offset beyond all that is committed. A new controller knows the high watermark only later,
+/// but its log has all that is committed.
+fn end_of(state: &PartitionData) -> Option<i64> {
+    let leader = state
+        .current_voters
+        .iter()
+        .find(|it| it.replica_id == state.leader_id);
+    Some(state.high_watermark.max(leader?.log_end_offset))
 }
 
 /// The time of a response on the clock of the controller.

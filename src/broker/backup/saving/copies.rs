@@ -163,6 +163,25 @@ struct CheckedSlice {
     has_gaps: bool,
 }
 
+/// The reasons for a renewal that come with time alone.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) struct Age {
+    is_old: bool,
+    has_old_tail: bool,
+}
+
+impl Age {
+    pub(super) fn of(copy: &LogCopy, context: &Context) -> Self {
+        // A tail that was begun after the last change of the cluster is only in packs without
+        // deleted records. It is not renewed again, so that an idle cluster stops writing.
+        let tails_before_ms = context.renew_before_ms.min(context.changed_ms);
+        Self {
+            is_old: copy.since_ms < context.renew_before_ms,
+            has_old_tail: copy.has_tail() && copy.tail.since_ms < tails_before_ms,
+        }
+    }
+}
+
 impl Copier<'_> {
     /// Copies the new batches of all logs, and then renews copies in the remaining time.
     async fn run(mut self, tasks: &mut [Task]) -> Saved {
@@ -208,6 +227,7 @@ impl Copier<'_> {
             }
         }
         Saved {
+            has_begun_renewals: self.has_time(),
             shared: self.shared.finish().await,
             ..saved
         }
@@ -328,19 +348,13 @@ impl Copier<'_> {
     /// log, and otherwise the own packs.
     fn due_renewal(&self, source: &Source, copy: &LogCopy) -> Option<LogCopy> {
         let size = source.size();
-        let context = &self.context;
+        let age = Age::of(copy, &self.context);
         let is_wasteful = |bytes| bytes > 2 * size + WASTE_BYTES_MAX;
         let was_compacted = source.is_compacted() && copy.batch_bytes > size;
-        // A tail that was begun after the last change of the cluster is only in packs without
-        // deleted records. It is not renewed again, so that an idle cluster stops writing.
-        let is_old =
-            copy.has_tail() && copy.tail.since_ms < context.renew_before_ms.min(context.changed_ms);
-        if was_compacted
-            && (copy.since_ms < context.renew_before_ms || is_wasteful(copy.batch_bytes))
-        {
+        if was_compacted && (age.is_old || is_wasteful(copy.batch_bytes)) {
             Some(LogCopy::empty_at(copy.start))
         } else {
-            (is_old || is_wasteful(copy.tail.bytes)).then(|| copy.clone().without_tail())
+            (age.has_old_tail || is_wasteful(copy.tail.bytes)).then(|| copy.clone().without_tail())
         }
     }
 

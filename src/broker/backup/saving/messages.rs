@@ -87,7 +87,7 @@ message! {
         renew_before_ms: i64,
     }
 
-    /// The body of the step `Save`: all logs that the receiver leads.
+    /// The body of the step `Save`: the logs of the receiver that may need work.
     pub(super) struct Save {
         context: Context,
         tasks: Vec<Task>,
@@ -100,6 +100,9 @@ message! {
         shared: Pack,
         is_out_of_time: bool,
         first_failure: Option<String>,
+    } tagged {
+        // Whether the leader has had the time to begin every renewal that is due.
+        0 has_begun_renewals: bool,
     }
 
     /// The body of the step `Status`.

@@ -5,6 +5,7 @@
 //! - `messages`: what the two exchange.
 //! - `rounds`: the coordinator writes a cut at intervals.
 //! - `moment`: it finds ends of all logs that belong together.
+//! - `dispatch`: it has the leaders save the logs that have changed.
 //! - `copies`: a leader continues the copies of its logs.
 //! - `compaction`: decides whether batches that the cleaner has thinned out fit a copy.
 //! - `packing`: fills and uploads packs.
@@ -13,6 +14,7 @@
 
 mod compaction;
 mod copies;
+mod dispatch;
 mod messages;
 mod moment;
 mod pacing;

@@ -8,10 +8,12 @@
 //!   logs. So no saved offset is beyond the end of its log, and records that were deleted after the
 //!   offset was read are not dropped from the cut.
 //! - Schemas are read last, so the schema of every saved record is saved too.
-//! - Metadata that is newer than all these reads must still have the same leader epochs. A leader
-//!   that was replaced without noticing would report an outdated end.
+//! - A leader that was replaced without noticing would report an outdated end. So metadata that is
+//!   newer than all these reads must show that no successor had begun to lead before the read.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::{Duration, Instant};
 
 use futures_util::future::join_all;
 
@@ -24,14 +26,23 @@ use barnabas_metadata::image::MetadataImage;
 use barnabas_metadata::image::topics::Partition;
 use barnabas_metadata::names::{
     GROUP_METADATA_TOPIC, REMOTE_LOG_METADATA_TOPIC, SCHEMAS_TOPIC, SHARE_GROUP_STATE_TOPIC,
+    TRANSACTION_STATE_TOPIC,
 };
-use barnabas_os::random;
+use barnabas_os::{clock, random};
 use barnabas_tiered_storage::TieredStorage;
 
+/// A partition has no leader that can report its bounds while one hands it to the next. This is how
+/// long the start offsets wait for that to pass.
+const WAIT_FOR_STARTS: Duration = Duration::from_secs(1);
+/// The same for all end offsets together. Commits of transactions wait meanwhile.
+const WAIT_FOR_ENDS: Duration = Duration::from_millis(500);
+const RETRY_DELAY: Duration = Duration::from_millis(10);
+
 /// The bounds of each partition, from the broker that has reported the highest leader epoch.
-type Reports = BTreeMap<PartitionKey, Report>;
+pub(super) type Reports = BTreeMap<PartitionKey, Report>;
 
 /// The bounds of one log, and the broker that has reported them.
+#[derive(Clone, Copy)]
 pub(super) struct Report {
     pub(super) broker: NodeId,
     pub(super) position: Position,
@@ -39,6 +50,7 @@ pub(super) struct Report {
 
 /// The bounds of all logs for one cut.
 pub(super) struct Moment {
+    round: Round,
     /// The brokers that have responded to every request for bounds so far.
     brokers: BTreeSet<NodeId>,
     pub(super) reports: Reports,
@@ -46,55 +58,79 @@ pub(super) struct Moment {
     pub(super) flaw: Option<Fault>,
 }
 
+impl Report {
+    pub(super) fn is_valid(&self) -> bool {
+        self.position.end >= 0
+    }
+}
+
 impl Moment {
     /// Runs the steps that read the bounds of all logs. Failures end up in `flaw`.
-    pub(super) async fn find(backup: &Backup, image: &MetadataImage) -> Self {
-        let round = Round {
-            id: random::random_uuid(),
-            key_fingerprint: backup.archive.key.fingerprint,
-            ..Round::default()
-        };
-        let brokers = image.alive_brokers().map(|it| it.id).collect();
-        let mut this = Self {
-            brokers,
-            reports: Reports::new(),
-            flaw: None,
-        };
-        this.ask_all(backup, Step::Starts, round).await;
+    pub(super) async fn find(backup: &Backup) -> Self {
+        let mut this = Self::find_leaders(backup).await;
         // If a broker or a leader is missing already, the cut cannot become complete. The ends are
         // still read for an incomplete cut, but commits are not paused for it.
-        this.check(image);
         let starts = std::mem::take(&mut this.reports);
         let is_pausing = this.flaw.is_none();
         if is_pausing {
-            this.ask_all(backup, Step::PauseCommits, round).await;
+            this.ask_all(backup, Step::PauseCommits).await;
         }
+        let deadline = clock::now() + WAIT_FOR_ENDS;
         for step in [
             Step::EndsOfProgress,
             Step::EndsOfRecords,
             Step::EndsOfSchemas,
         ] {
-            this.ask_all(backup, step, round).await;
+            this.read_bounds(backup, step, deadline).await;
         }
         if is_pausing {
-            this.ask_all(backup, Step::ResumeCommits, round).await;
+            this.ask_all(backup, Step::ResumeCommits).await;
         }
-        for (key, Report { position, .. }) in &mut this.reports {
-            // A partition that was created after the first step gets the defaults: it started at
-            // offset 0, in leader epoch 0. If the epoch has changed between the two steps, the
-            // start and the end are from different leaderships, and the report is invalid.
-            let first = starts.get(key).map(|it| it.position).unwrap_or_default();
-            position.log_start = first.log_start;
-            position.local_start = first.local_start;
-            if first.epoch != position.epoch || first.end < 0 {
-                position.end = -1;
-            }
-        }
+        this.take_starts(&starts, &newest_image(&backup.tiered));
         this
     }
 
-    /// Sends a step to all remaining brokers, and collects the bounds in their responses.
-    async fn ask_all(&mut self, backup: &Backup, step: Step, round: Round) {
+    /// Runs only the first step, in which each leader reports the bounds of its logs.
+    pub(super) async fn find_leaders(backup: &Backup) -> Self {
+        let image = backup.tiered.metadata().image;
+        let mut this = Self {
+            round: Round {
+                id: random::random_uuid(),
+                key_fingerprint: backup.archive.key.fingerprint,
+                ..Round::default()
+            },
+            brokers: image.alive_brokers().map(|it| it.id).collect(),
+            reports: Reports::new(),
+            flaw: None,
+        };
+        let deadline = clock::now() + WAIT_FOR_STARTS;
+        this.read_bounds(backup, Step::Starts, deadline).await;
+        this.check(&newest_image(&backup.tiered));
+        this
+    }
+
+    /// Repeats a step until each of its partitions that has a leader has valid bounds, or until the
+    /// deadline. Any valid report will do, since all are read after the previous step has ended.
+    async fn read_bounds(&mut self, backup: &Backup, step: Step, deadline: Instant) {
+        loop {
+            for (key, report) in self.ask_all(backup, step).await {
+                if report.is_valid() || !self.reports.get(&key).is_some_and(Report::is_valid) {
+                    self.reports.insert(key, report);
+                }
+            }
+            let image = newest_image(&backup.tiered);
+            let is_awaited = |partition: &Partition| self.brokers.contains(&partition.leader);
+            let awaits_leader = self.uncovered(&image, step).any(|it| is_awaited(it.2));
+            if !awaits_leader || self.flaw.is_some() || clock::now() >= deadline {
+                return;
+            }
+            clock::sleep(RETRY_DELAY).await;
+        }
+    }
+
+    /// Sends a step to all remaining brokers, and returns the bounds in their responses.
+    async fn ask_all(&mut self, backup: &Backup, step: Step) -> Reports {
+        let round = self.round;
         let ask = |id: NodeId| async move {
             let round = Round {
                 receiver: id.0,
@@ -102,6 +138,7 @@ impl Moment {
             };
             (id, backup.ask::<Vec<Position>>(id, step, round).await)
         };
+        let mut reports = Reports::new();
         for (broker, answer) in join_all(self.brokers.clone().into_iter().map(ask)).await {
             let positions = answer.unwrap_or_else(|fault| {
                 // A broker that could not pause its commits in time can still report its ends,
@@ -118,10 +155,31 @@ impl Moment {
             for position in positions {
                 // During a failover, both the old and the new leader may report a partition.
                 let key = (position.topic, position.index);
-                let known = self.reports.get(&key);
+                let known = reports.get(&key);
                 if known.is_none_or(|it| it.position.epoch < position.epoch) {
-                    self.reports.insert(key, Report { broker, position });
+                    reports.insert(key, Report { broker, position });
                 }
+            }
+        }
+        reports
+    }
+
+    /// Gives each report the start offsets of the first step, or makes it invalid.
+    fn take_starts(&mut self, starts: &Reports, image: &MetadataImage) {
+        let transactions = image.topics.topic_id(TRANSACTION_STATE_TOPIC);
+        for (key, Report { position, .. }) in &mut self.reports {
+            // A partition that was created after the first step gets the defaults: it started at
+            // offset 0, in leader epoch 0.
+            let reported = starts.get(key).map(|it| it.position);
+            let first = reported.unwrap_or_default();
+            position.log_start = first.log_start;
+            position.local_start = first.local_start;
+
+            // The start that an earlier leader has reported is just as good. But the pause has
+            // waited only for the commits of a transaction coordinator that led before it began.
+            let may_change_leader = reported.is_some() && Some(key.0) != transactions;
+            if first.end < 0 || (first.epoch != position.epoch && !may_change_leader) {
+                position.end = -1;
             }
         }
     }
@@ -130,35 +188,66 @@ impl Moment {
         self.flaw.get_or_insert(fault);
     }
 
-    /// Whether these bounds are valid for a partition in its current leader epoch.
+    /// Whether these bounds are valid for a partition, given its state after they were read.
     ///
-    /// A partition without a report counts as empty if it still has its first leader, and that
-    /// broker has responded to all steps. The broker had then not applied the creation of the
-    /// partition when it was asked, so it had accepted no records for it.
+    /// A report is outdated if a successor had begun to lead before it was requested. That is ruled
+    /// out in the same leader epoch. It is also ruled out in the next epoch if its leader has
+    /// responded to all steps, because that broker would have reported the partition itself. Any
+    /// later epoch could hide a leader in between.
+    ///
+    /// For the same reason, a partition without a report counts as empty in its first epoch: its
+    /// leader had not applied its creation when it was asked, and so had accepted no records.
     pub(super) fn covers(&self, key: PartitionKey, partition: &Partition) -> bool {
-        match self.reports.get(&key) {
-            Some(it) => it.position.end >= 0 && it.position.epoch == partition.leader_epoch.0,
-            None => partition.leader_epoch.0 == 0 && self.brokers.contains(&partition.leader),
-        }
+        let has_responded = self.brokers.contains(&partition.leader);
+        let Some(report) = self.reports.get(&key) else {
+            return partition.leader_epoch.0 == 0 && has_responded;
+        };
+        let epoch = report.position.epoch;
+        let has_clean_successor = partition.leader_epoch.0 - 1 == epoch
+            && has_responded
+            && is_clean_since(partition, epoch);
+        report.is_valid() && (partition.leader_epoch.0 == epoch || has_clean_successor)
     }
 
     /// Records a flaw if `image` has a partition without valid bounds.
     pub(super) fn check(&mut self, image: &MetadataImage) {
-        for topic in image
-            .topics
-            .sorted()
-            .into_iter()
-            .filter(|it| step_of(&it.name).is_some())
-        {
-            let missing = topic
-                .partitions
-                .iter()
-                .find(|(index, it)| !self.covers((topic.id, **index), it));
-            if let Some((index, _)) = missing {
-                return self.add_flaw(Fault::NoLeader(format!("{}-{index}", topic.name)));
-            }
+        let uncovered = self.uncovered(image, Step::Starts);
+        if let Some((topic, index)) = uncovered.map(|it| (it.0, it.1)).min() {
+            self.add_flaw(Fault::NoLeader(format!("{topic}-{index}")));
         }
     }
+
+    /// The topic, the index and the state of each partition of a step that lacks valid bounds.
+    fn uncovered<'a>(
+        &self,
+        image: &'a MetadataImage,
+        step: Step,
+    ) -> impl Iterator<Item = (&'a str, i32, &'a Partition)> {
+        let topics = image.topics.iter();
+        let asked = topics.filter(move |it| is_asked(&it.name, step));
+        asked.flat_map(move |topic| {
+            let partitions = topic.partitions.iter();
+            partitions
+                .filter(move |(index, it)| !self.covers((topic.id, **index), it))
+                .map(move |(index, it)| (&*topic.name, *index, &**it))
+        })
+    }
+}
+
+/// Whether every leader after this epoch has had all committed records.
+pub(super) fn is_clean_since(partition: &Partition, epoch: i32) -> bool {
+    let last = partition.unclean_elections.last();
+    last.is_none_or(|it| it.leader_epoch.0 <= epoch)
+}
+
+/// The newest image on this node, from which the replicas get their changes.
+pub(super) fn newest_image(tiered: &TieredStorage) -> Arc<MetadataImage> {
+    tiered.links.quorum.image().borrow().image.clone()
+}
+
+/// Whether a step reads bounds of a topic.
+fn is_asked(topic: &str, step: Step) -> bool {
+    step_of(topic).is_some_and(|it| it == step || step == Step::Starts)
 }
 
 /// The step that reads the ends of a topic. `__transaction_state` is not saved, but its leader
@@ -175,14 +264,12 @@ fn step_of(topic: &str) -> Option<Step> {
 
 /// The bounds of the partitions that this broker should lead.
 pub(super) fn positions(tiered: &TieredStorage, step: Step) -> Vec<Position> {
-    // This is the newest image on this node, from which the replicas get their changes. A partition
-    // that it lacks therefore has no records here yet.
     let links = &tiered.links;
     let mut positions = Vec::new();
-    let image = links.quorum.image().borrow().image.clone();
-    let is_asked =
-        |topic: &str| step_of(topic).is_some_and(|it| it == step || step == Step::Starts);
-    for topic in image.topics.iter().filter(|it| is_asked(&it.name)) {
+    // The replicas cannot be ahead of this image, so this broker has not yet led any partition in
+    // an epoch that the image lacks.
+    let image = newest_image(tiered);
+    for topic in image.topics.iter().filter(|it| is_asked(&it.name, step)) {
         for (&index, state) in topic
             .partitions
             .iter()

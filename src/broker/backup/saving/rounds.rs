@@ -12,18 +12,17 @@ use futures_util::future::join_all;
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 
-use super::messages::{Context, NO_AGE, Position, Save, Saved, Status, Step, Task};
-use super::moment::{Moment, Report};
+use super::dispatch::{Dispatcher, Outcome, new_log};
+use super::messages::{Context, NO_AGE, Position, Status, Step};
+use super::moment::Moment;
 use super::service::Backup;
 use crate::catalog::{CUTS, Catalog};
-use crate::cut::{Cut, CutId, PartitionKey, SavedLog, Writer, is_saved};
+use crate::cut::{Cut, CutId, SavedLog, Writer, is_saved};
 use crate::fault::Fault;
 use barnabas_base::logging::{debug, error, info};
-use barnabas_base::{NodeId, TopicId, Uuid};
+use barnabas_base::{TopicId, Uuid};
 use barnabas_metadata::image::MetadataImage;
-use barnabas_metadata::image::topics::Topic;
 use barnabas_metadata::names::REMOTE_LOG_METADATA_TOPIC;
-use barnabas_metadata::remote_segments::TopicIdPartitionEntry;
 use barnabas_os::clock;
 use barnabas_tiered_storage::fault::Fault as StoreFault;
 use barnabas_tiered_storage::owner::FencingToken;
@@ -91,6 +90,7 @@ struct Rounds<'a> {
     marked: Option<Instant>,
     /// Whether a leader has run out of time, so that the next round starts at once.
     is_catching_up: bool,
+    dispatcher: Dispatcher,
 }
 
 impl Backup {
@@ -115,6 +115,7 @@ impl Backup {
                     age,
                     marked: None,
                     is_catching_up: false,
+                    dispatcher: Dispatcher::default(),
                 };
 
                 let term_ended = async {
@@ -382,6 +383,7 @@ impl Rounds<'_> {
         self.unwritten = None;
         self.age = None;
         self.marked = None;
+        self.dispatcher = Dispatcher::default();
     }
 
     /// Takes one cut. Success means that the store has a complete cut of the present state, which
@@ -410,8 +412,9 @@ impl Rounds<'_> {
         cut.forget(&lost);
         // Packs are lost, so the last complete cut can no longer be restored, and has no age to
         // report.
-        if cut.logs != last.logs {
+        if !lost.is_empty() && cut.logs != last.logs {
             self.age = None;
+            self.dispatcher = Dispatcher::default();
         }
         let flaw = self.fill(&mut cut).await;
         cut.is_complete = flaw.is_none();
@@ -445,34 +448,22 @@ impl Rounds<'_> {
     async fn fill(&mut self, cut: &mut Cut) -> Option<Fault> {
         let backup = self.backup;
         let tiered = &self.backup.tiered;
-        let mut moment = Moment::find(backup, &tiered.metadata().image).await;
+        let mut moment = Moment::find(backup).await;
         let mut logs = BTreeMap::from_iter(cut.logs.drain(..).map(|it| (it.partition.key(), it)));
-        let saves = self.tasks(cut, &moment, &logs).into_iter();
-        let saves = saves
-            .map(|(id, save)| async move { (id, backup.ask::<Saved>(id, Step::Save, save).await) });
+        let context = self.context(cut);
+        let save = self.dispatcher.save(backup, context, &moment, &mut logs);
 
-        // The metadata is confirmed by the controller after all ends were read. If it still has the
-        // reported leader epochs, then each broker really was the leader when it reported. The
-        // confirmation takes a round trip, so it runs beside the uploads.
-        let (results, proven) = tokio::join!(join_all(saves), tiered.current_metadata());
-        // A log counts as behind until its leader's response replaces it. If a leader fails, the
-        // cut keeps the copies of the previous cut for its partitions.
-        for (key, log) in &mut logs {
-            log.is_behind = moment.reports.contains_key(key);
-        }
-        let mut cause = None;
-        for (broker, result) in results {
-            let saved = result
-                .map_err(|fault| moment.add_flaw(fault))
-                .unwrap_or_default();
-            if let Some(why) = saved.first_failure {
-                cause = Some(Fault::Broker(broker, why));
-            }
-            self.is_catching_up |= saved.is_out_of_time;
-            cut.shared
-                .extend(Some(saved.shared).filter(|it| it.objects > 0));
-            logs.extend(saved.logs.into_iter().map(|it| (it.partition.key(), it)));
-        }
+        // The metadata is confirmed by the controller after all ends were read, and shows whether
+        // each broker really was the leader when it reported. The confirmation takes about a second,
+        // so it runs beside the uploads.
+        let (outcome, proven) = tokio::join!(save, tiered.metadata_of_this_moment());
+        let Outcome {
+            shared,
+            is_out_of_time,
+            cause,
+        } = outcome;
+        self.is_catching_up |= is_out_of_time;
+        cut.shared.extend(shared);
         let metadata = proven
             .map_err(|fault| moment.add_flaw(fault.into()))
             .unwrap_or_else(|()| tiered.metadata());
@@ -512,44 +503,17 @@ impl Rounds<'_> {
         })
     }
 
-    /// Builds the `Save` request for each leader. It contains the copies from the previous cut, so
-    /// a leader needs no state of its own, and a new leader continues where the last one stopped.
-    fn tasks(
-        &self,
-        cut: &Cut,
-        moment: &Moment,
-        logs: &BTreeMap<PartitionKey, SavedLog>,
-    ) -> BTreeMap<NodeId, Save> {
+    /// What the leaders need to know about a cut to continue their copies.
+    fn context(&self, cut: &Cut) -> Context {
         let renewal_age_ms = (self.backup.config().backup_retention_ms / 4).min(RENEWAL_AGE_MAX_MS);
-        let context = Context {
+        Context {
             cut: cut.id,
             store_id: cut.store_id,
             time_ms: cut.time_ms,
             changed_ms: cut.changed_ms,
             age_ms: self.age_ms(),
             renew_before_ms: cut.time_ms - renewal_age_ms.max(10 * millis(self.backup.interval())),
-        };
-        let image = self.backup.tiered.metadata().image;
-        let mut saves = BTreeMap::new();
-        let valid = moment.reports.iter().filter(|(_, it)| it.position.end >= 0);
-        for (key, &Report { broker, position }) in valid {
-            if let Some(topic) = image
-                .topics
-                .topic_by_id(key.0)
-                .filter(|it| is_saved(&it.name))
-            {
-                let log = logs
-                    .get(key)
-                    .cloned()
-                    .unwrap_or_else(|| new_log(topic, key.1));
-                let save = saves.entry(broker).or_insert_with(|| Save {
-                    context,
-                    tasks: Vec::new(),
-                });
-                save.tasks.push(Task { position, log });
-            }
         }
-        saves
     }
 
     /// Writes the cut in `unwritten`, if there is one. After an error it stays there for a retry.
@@ -594,18 +558,6 @@ impl Rounds<'_> {
         self.findings.lock().last = Arc::new(self.unwritten.take().unwrap_or_default());
         self.has_new_cut.notify_one();
         Ok(())
-    }
-}
-
-fn new_log(topic: &Topic, partition: i32) -> SavedLog {
-    let partition = TopicIdPartitionEntry {
-        name: topic.name.to_string(),
-        id: topic.id,
-        partition,
-    };
-    SavedLog {
-        partition,
-        ..SavedLog::default()
     }
 }
 
