@@ -11,11 +11,13 @@ use std::sync::Arc;
 use bytes::{Buf, BufMut, Bytes};
 
 use crate::catalog::{CUTS, Catalog, CutName};
-use crate::cut::{self, Cut};
+use crate::cut::{self, Cut, Pack};
+use crate::difference::Difference;
 use crate::fault::{Fault, blocking};
 use crate::key::Key;
 use barnabas_base::Uuid;
 use barnabas_os::clock;
+use barnabas_protocol::codec::Field;
 use barnabas_protocol::records::compress::{Codec, Compression, decompress};
 use barnabas_tiered_storage::fault::Fault as StoreFault;
 use barnabas_tiered_storage::objects::Objects;
@@ -23,6 +25,12 @@ use barnabas_tiered_storage::store::Pace;
 
 /// An object holds at least one batch, whatever its size.
 const OBJECT_BYTES_MAX: u64 = i32::MAX as u64;
+/// Begins a cut that is stored as a difference. It is no zstd frame, so a release that knows only
+/// whole cuts refuses the object, and does not take it for a cut with few logs.
+const DIFFERENCE_PREFIX: &[u8] = b"difference\n";
+/// The objects in the pack of a base, each of which has all of it. Hours of cuts can depend on one
+/// base, and a single lost object must not take them all.
+pub(crate) const BASE_COPIES: i32 = 2;
 
 /// The backup in a store.
 #[derive(Clone)]
@@ -68,14 +76,26 @@ impl Archive {
     }
 
     pub async fn read_cut(&self, name: CutName) -> Result<Cut, Fault> {
-        let compressed = self.read(name.to_string()).await?;
-        blocking(move || {
-            let bytes = decompress(Codec::Zstd, &compressed, OBJECT_BYTES_MAX).ok();
-            bytes
-                .and_then(|it| cut::decode(&it).ok())
-                .ok_or_else(|| Fault::LaterFormat(name.to_string()))
-        })
-        .await
+        let object = self.read(name.to_string()).await?;
+        let Some(content) = object.strip_prefix(DIFFERENCE_PREFIX) else {
+            return expand(name.to_string(), object).await;
+        };
+        let difference: Difference = expand(name.to_string(), object.slice_ref(content)).await?;
+        let base = self.read_base(difference.rest.base).await?;
+        let cut = difference.apply_to(&base);
+        cut.ok_or_else(|| Fault::Damaged(name.to_string()))
+    }
+
+    /// Reads the first intact copy of a base.
+    async fn read_base(&self, base: Pack) -> Result<Cut, Fault> {
+        let mut fault = Fault::Malformed;
+        for key in base.keys() {
+            match self.read(key.clone()).await {
+                Err(loss) if loss.is_loss() => fault = loss,
+                object => return expand(key, object?).await,
+            }
+        }
+        Err(fault)
     }
 
     /// The newest cut that is not damaged.
@@ -90,15 +110,19 @@ impl Archive {
         result
     }
 
+    /// Writes a cut whole.
     pub(crate) async fn write_cut(&self, cut: &Cut) -> Result<(), Fault> {
-        let bytes = cut::encode(cut);
-        let compress = move || {
-            Compression::from(Codec::Zstd)
-                .compress(&bytes)
-                .or(Err(Fault::Interrupted))
-        };
-        self.write(cut.name().to_string(), blocking(compress).await?, None)
+        self.write(cut.name().to_string(), compress(cut).await?, None)
             .await
+    }
+
+    /// Writes a cut as its difference from a base, and returns the size of that.
+    pub(crate) async fn write_difference(&self, difference: &Difference) -> Result<i64, Fault> {
+        let content = [DIFFERENCE_PREFIX, &compress(difference).await?].concat();
+        let bytes = (content.len() as u64).cast_signed();
+        self.write(difference.rest.name().to_string(), content, None)
+            .await?;
+        Ok(bytes)
     }
 
     /// Downloads an object and decrypts it.
@@ -129,6 +153,31 @@ impl Archive {
         };
         Ok(())
     }
+}
+
+/// Encodes and compresses a message.
+pub(crate) async fn compress(message: &(impl Field + Sync)) -> Result<Vec<u8>, Fault> {
+    let bytes = cut::encode(message);
+    blocking(move || {
+        Compression::from(Codec::Zstd)
+            .compress(&bytes)
+            .or(Err(Fault::Interrupted))
+    })
+    .await
+}
+
+/// The reverse of [`compress`], for the content of the object `name`.
+pub(crate) async fn expand<T: Field + Send + 'static>(
+    name: String,
+    content: Bytes,
+) -> Result<T, Fault> {
+    blocking(move || {
+        let bytes = decompress(Codec::Zstd, &content, OBJECT_BYTES_MAX).ok();
+        bytes
+            .and_then(|it| cut::decode(&it).ok())
+            .ok_or(Fault::LaterFormat(name))
+    })
+    .await
 }
 
 /// The unit within a pack: all batches that one log had in a range of offsets. The range is stored

@@ -1,5 +1,5 @@
 //! What a *cut*, a consistent snapshot of the cluster, contains. It is one message in Kafka's
-//! flexible encoding, and a restore needs no other cut to read it.
+//! flexible encoding.
 //!
 //! The saved batches of one partition are its *copy*. The older part of a copy is in packs that
 //! belong to that partition alone (*own packs*). The newer part, its *tail*, is spread over the
@@ -150,6 +150,11 @@ message! {
         // Retention pauses for a while after a restore. This is the rest of that pause, which a
         // further restore from this cut adds to its own.
         1 remaining_pause_ms: i64,
+        // The pack with the cut of which this one is stored as a difference, if it is.
+        2 base: Pack,
+        // Only in the cut that a restore writes: the objects that it has left out on request,
+        // because they are missing or damaged.
+        3 lost_objects: Vec<String>,
     }
 }
 
@@ -248,21 +253,23 @@ impl SavedLog {
     }
 }
 
-impl Cut {
-    /// Stores the metadata in this cut, without leaders, in-sync replicas and the registrations of
-    /// nodes. A restore replaces those anyway, and without them a failover does not change the
-    /// stored metadata.
-    pub(crate) fn set_metadata(&mut self, image: &MetadataImage, end_offset: i64) {
-        let mut leader_epoch = self.counters.leader_epoch;
-        let resumes_ms = image
-            .restore()
-            .map_or(0, |it| it.retention_resumes_ms(i64::MAX));
-        self.remaining_pause_ms = resumes_ms.saturating_sub(self.time_ms).max(0);
-        self.metadata.clear();
+/// The metadata as a cut stores it: without leaders, in-sync replicas and the registrations of
+/// nodes. A restore replaces those anyway, and without them a failover does not change the stored
+/// metadata.
+pub(crate) struct SavedMetadata {
+    records: Vec<Bytes>,
+    /// The highest leader epoch or partition epoch of any partition.
+    leader_epoch: i32,
+    producer_id: i64,
+    /// The end of the pause of retention after a restore, or 0.
+    retention_resumes_ms: i64,
+}
+
+impl SavedMetadata {
+    pub(crate) fn of(image: &MetadataImage) -> Self {
+        let mut records = Vec::new();
+        let mut leader_epoch = 0;
         for mut record in image.records() {
-            // One counter covers the leader epochs and partition epochs of all partitions. It
-            // starts at the value in the previous cut, so it also covers topics that were deleted
-            // since.
             if let Record::Partition(it) = &mut record {
                 leader_epoch = leader_epoch
                     .max(it.leader_epoch.0)
@@ -282,15 +289,30 @@ impl Cut {
                 Record::RegisterBroker(_) | Record::RegisterController(_) | Record::ProducerIds(_)
             ) || matches!(&record, Record::Config(it) if is_about_this_cluster(it));
             if !is_left_out {
-                self.metadata
-                    .push(record.encode(image.features.metadata_version()).into());
+                records.push(record.encode(image.features.metadata_version()).into());
             }
         }
-        let producer_id = image.next_producer_id.map_or(0, |it| it.0);
+        let restore = image.restore();
+        Self {
+            records,
+            leader_epoch,
+            producer_id: image.next_producer_id.map_or(0, |it| it.0),
+            retention_resumes_ms: restore.map_or(0, |it| it.retention_resumes_ms(i64::MAX)),
+        }
+    }
+}
+
+impl Cut {
+    /// Stores the metadata up to an offset of its log in this cut.
+    pub(crate) fn set_metadata(&mut self, metadata: &SavedMetadata, end_offset: i64) {
+        self.metadata.clone_from(&metadata.records);
+        let pause_ms = metadata.retention_resumes_ms.saturating_sub(self.time_ms);
+        self.remaining_pause_ms = pause_ms.max(0);
         self.counters = Counters {
             metadata_offset: end_offset,
-            leader_epoch,
-            producer_id,
+            // The value of the previous cut covers the topics that were deleted since.
+            leader_epoch: metadata.leader_epoch.max(self.counters.leader_epoch),
+            producer_id: metadata.producer_id,
         };
     }
 
@@ -308,7 +330,8 @@ impl Cut {
             .iter()
             .flat_map(SavedLog::copies)
             .flat_map(|it| &it.own);
-        own.map(|it| &it.pack).chain(&self.shared)
+        let base = Some(&self.base).filter(|it| it.objects > 0);
+        own.map(|it| &it.pack).chain(&self.shared).chain(base)
     }
 
     /// The shared packs that may have the tails of these copies, oldest first.
@@ -327,6 +350,15 @@ impl Cut {
         self.shared = self
             .shared_packs_of(self.logs.iter().flat_map(SavedLog::copies))
             .to_vec();
+    }
+
+    pub(crate) fn packs_of_lost_objects(&self) -> BTreeSet<Uuid> {
+        if self.lost_objects.is_empty() {
+            return BTreeSet::new();
+        }
+        let lost = BTreeSet::from_iter(&self.lost_objects);
+        let has_lost = |pack: &&Pack| pack.keys().any(|it| lost.contains(&it));
+        self.packs().filter(has_lost).map(|it| it.id).collect()
     }
 
     /// Shortens all copies to the part before the `lost` packs, so that the leaders save the rest

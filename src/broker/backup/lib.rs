@@ -8,6 +8,7 @@
 //! packs that it names. `docs/internals/backup-cut.md` explains why a cut is consistent.
 //!
 //! - `cut`: what a cut contains.
+//! - `difference`: stores a large cut as what has changed.
 //! - `catalog`: the names of objects, and which of them may be deleted.
 //! - `key`: encrypts and authenticates each object.
 //! - `archive`: reads and writes the objects.
@@ -18,6 +19,7 @@
 mod archive;
 pub mod catalog;
 pub mod cut;
+mod difference;
 mod fault;
 mod key;
 pub mod restoring;

@@ -13,6 +13,10 @@ pub const LEVELS: SupportedLevels = SupportedLevels { min: 0, max: 1 };
 /// The broker has `schema.registry.address`.
 pub const SCHEMA_REGISTRY: &str = "barnabas.schema.registry";
 
+/// The broker has `backup.enable=true`, and can read cuts of the backup that are stored as
+/// differences.
+pub const BACKUP_DIFFERENCES: &str = "barnabas.backup.differences";
+
 /// The announcement that a broker with several listeners connects to other brokers through the
 /// listener `name`.
 pub fn inter_broker_listener(name: &str) -> String {
@@ -22,6 +26,10 @@ pub fn inter_broker_listener(name: &str) -> String {
 impl BrokerRegistration {
     pub fn calls_brokers_at(&self, listener: &str) -> bool {
         self.features.contains_key(&inter_broker_listener(listener))
+    }
+
+    pub fn reads_backup_differences(&self) -> bool {
+        self.features.contains_key(BACKUP_DIFFERENCES)
     }
 
     pub fn serves_schema_registry(&self) -> bool {

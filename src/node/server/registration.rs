@@ -201,12 +201,14 @@ pub(super) async fn register_broker(
     })
 }
 
-/// Facts that the registration has no field for, encoded as names of supported features: that this
-/// broker serves the schema registry, and which listener is its inter-broker one.
+/// Facts that the registration has no field for, encoded as names of supported features.
 fn announced_features(config: &BrokerConfig) -> Vec<broker_registration_request::Feature> {
     let mut names = Vec::new();
     if config.registry.is_some() {
         names.push(announcements::SCHEMA_REGISTRY.to_owned());
+    }
+    if config.backup_enable {
+        names.push(announcements::BACKUP_DIFFERENCES.to_owned());
     }
     if config.endpoints.listeners.len() > 1 {
         names.push(announcements::inter_broker_listener(

@@ -15,7 +15,7 @@ use super::plan::Layout;
 use super::reading::{Progress, Selection, with_retries};
 use crate::archive::Archive;
 use crate::catalog::{Catalog, FOUNDING_EPOCH};
-use crate::cut::{Counters, Cut, CutId};
+use crate::cut::{Counters, Cut, CutId, Pack};
 use crate::fault::{Fault, blocking};
 use barnabas_base::{LeaderEpoch, NodeId, TopicId};
 use barnabas_config::BrokerConfig;
@@ -76,6 +76,7 @@ impl Founding {
             producer_id: newest.counters.producer_id + i64::from(jumps) * OFFSET_GAP,
         };
         cut.writer = newest.writer;
+        cut.base = Pack::default();
         cut.cluster_id = cluster_id;
         cut.list_id = REHEARSAL_LIST_ID;
         if !is_rehearsal {

@@ -10,6 +10,7 @@
 //! - `compaction`: decides whether batches that the cleaner has thinned out fit a copy.
 //! - `packing`: fills and uploads packs.
 //! - `pacing`: spreads those uploads over time.
+//! - `writing`: the coordinator stores a cut whole or as a difference.
 //! - `sweep`: the coordinator deletes what has expired, and finds what is lost.
 
 mod compaction;
@@ -22,5 +23,6 @@ mod packing;
 mod rounds;
 mod service;
 mod sweep;
+mod writing;
 
 pub use self::service::Backup;

@@ -16,6 +16,7 @@ use super::dispatch::{Dispatcher, Outcome, new_log};
 use super::messages::{Context, NO_AGE, Position, Status, Step};
 use super::moment::Moment;
 use super::service::Backup;
+use super::writing::CutWriter;
 use crate::catalog::{CUTS, Catalog};
 use crate::cut::{Cut, CutId, SavedLog, Writer, is_saved};
 use crate::fault::Fault;
@@ -91,6 +92,7 @@ struct Rounds<'a> {
     /// Whether a leader has run out of time, so that the next round starts at once.
     is_catching_up: bool,
     dispatcher: Dispatcher,
+    writer: CutWriter,
 }
 
 impl Backup {
@@ -116,6 +118,7 @@ impl Backup {
                     marked: None,
                     is_catching_up: false,
                     dispatcher: Dispatcher::default(),
+                    writer: CutWriter::default(),
                 };
 
                 let term_ended = async {
@@ -342,6 +345,10 @@ impl Rounds<'_> {
         {
             self.age = Some((clock::now(), (clock::wall_ms() - complete.time_ms).max(0)));
         }
+        // A damaged object that a restore has left out can have its size, so no sweep finds it.
+        let lost = last.packs_of_lost_objects();
+        last.forget(&lost);
+        last.drop_unused_packs();
         *self.findings.lock() = Findings {
             last: Arc::new(last),
             since: Some(clock::now()),
@@ -383,6 +390,7 @@ impl Rounds<'_> {
         self.unwritten = None;
         self.age = None;
         self.marked = None;
+        self.writer = CutWriter::default();
         self.dispatcher = Dispatcher::default();
     }
 
@@ -407,6 +415,7 @@ impl Rounds<'_> {
             id,
             time_ms: clock::wall_ms(),
             unused_segments: Vec::new(),
+            lost_objects: Vec::new(),
             ..Cut::clone(&last)
         };
         cut.forget(&lost);
@@ -419,14 +428,18 @@ impl Rounds<'_> {
         let flaw = self.fill(&mut cut).await;
         cut.is_complete = flaw.is_none();
         cut.cluster_id = self.backup.tiered.links.cluster_id.clone();
-        if !cut.has_state_of(&last) {
+        let has_changed = !cut.has_state_of(&last);
+        if has_changed {
             cut.changed_ms = cut.time_ms;
         }
         // An idle cluster writes nothing. But a complete cut is written even without a change if
         // the last one was incomplete, or is that of an earlier coordinator. If that coordinator
         // still runs, its next sweep sees the later epoch and deletes nothing more.
         let is_outdated = !last.is_complete || last.id.epoch != id.epoch;
-        if !cut.has_state_of(&last) || (cut.is_complete && is_outdated) || cut.logs != last.logs {
+        let has_other_packs = cut.logs != last.logs || lost.contains(&last.base.id);
+        if has_changed || has_other_packs || (cut.is_complete && is_outdated) {
+            let image = self.backup.tiered.metadata().image;
+            self.writer.choose_base(&mut cut, &image, &lost).await?;
             self.unwritten = Some(cut);
             self.write_cut().await?;
         } else if let mut findings = self.findings.lock()
@@ -492,7 +505,8 @@ impl Rounds<'_> {
                 cut.logs.push(log);
             }
         }
-        cut.set_metadata(&metadata.image, metadata.end_offset);
+        let saved = self.writer.metadata_of(&metadata.image);
+        cut.set_metadata(saved, metadata.end_offset);
         cut.writer = backup.writer_in(&metadata.image).unwrap_or_default();
         cut.drop_unused_packs();
         moment.flaw.or_else(|| {
@@ -549,7 +563,7 @@ impl Rounds<'_> {
             self.forget_store();
             return Err(Fault::Missing(last.to_string()));
         }
-        self.backup.archive.write_cut(cut).await?;
+        self.writer.write(&self.backup.archive, cut).await?;
         debug!(cut = %cut.name(), "wrote a cut");
         self.next_id = Some(CutId {
             number: cut.id.number + 1,
