@@ -8,16 +8,14 @@ use std::collections::BTreeSet;
 
 use super::RestoreArgs;
 use super::former_cluster::{PROBE_TIMEOUT, check_stopped};
+use super::plan;
 use super::source::Source;
-use super::text::{offsets, print, progress};
+use super::text::{list, print, progress};
 use barnabas_backup::Fault;
 use barnabas_backup::cut::Cut;
 use barnabas_backup::restoring::{Founding, Layout, check_directories};
 use barnabas_base::NodeId;
-use barnabas_base::units::counted;
 use barnabas_config::BrokerConfig;
-use barnabas_metadata::own_topics::is_internal_for_tools;
-use barnabas_metadata::record::Record;
 use barnabas_os::{clock, net, random};
 
 pub(super) async fn restore(args: &RestoreArgs) -> Result<(), String> {
@@ -40,9 +38,7 @@ pub(super) async fn restore(args: &RestoreArgs) -> Result<(), String> {
         args.rehearse,
     );
     let founding = founding.await.map_err(|why| why.to_string())?;
-    print(&describe(&founding, args.rehearse));
-    warn_of_new_brokers(&cut, &founding.layout);
-    warn_of_topics(&cut, &founding.layout);
+    plan::print_plan(&cut, &founding, args.rehearse);
     if !args.rehearse
         && source
             .catalog
@@ -169,97 +165,4 @@ async fn check_node(
     check_directories(config)
         .map(drop)
         .map_err(|why| why.to_string())
-}
-
-fn describe(
-    Founding {
-        cut, image, layout, ..
-    }: &Founding,
-    is_rehearsal: bool,
-) -> String {
-    let settings = image.setting_records();
-    let users = settings.iter().filter_map(|it| {
-        if let Record::UserScramCredential(it) = it {
-            Some(&it.name)
-        } else {
-            None
-        }
-    });
-    let acls = settings
-        .iter()
-        .filter(|it| matches!(it, Record::AccessControlEntry(_)))
-        .count();
-    let topics = image
-        .topics
-        .iter()
-        .filter(|it| !is_internal_for_tools(&it.name))
-        .count();
-    let logs = Vec::from_iter(
-        cut.logs
-            .iter()
-            .filter(|it| !is_internal_for_tools(&it.partition.name)),
-    );
-    let store = if is_rehearsal {
-        "It is a rehearsal, and can never write to the store."
-    } else {
-        "It takes the store over: the former cluster can no longer write there. If that one still runs, use --rehearse."
-    };
-    format!(
-        "{}\nThe new cluster {} gets {}, {} and {}, with their options, groups, schemas and quotas.\n\
-         Its voters are {}, and its brokers {}; --brokers names others.\n\
-         Open transactions are aborted, and retention by time pauses for as long as the outage has lasted.\n{store}",
-        offsets(&logs),
-        cut.cluster_id,
-        counted(topics, "topic"),
-        counted(BTreeSet::from_iter(users).len(), "user"),
-        counted(acls, "ACL"),
-        list(&layout.voters),
-        list(&layout.brokers),
-    )
-}
-
-/// Warns of brokers that are neither former brokers nor voters. Partitions on a broker that never
-/// starts stay offline.
-fn warn_of_new_brokers(cut: &Cut, layout: &Layout) {
-    let former = Layout::brokers_of(&cut.image().unwrap_or_default());
-    let mut new = layout.brokers.clone();
-    new.retain(|id| !former.contains(id) && !layout.voters.contains(id));
-    if !new.is_empty() {
-        print(&format!(
-            "Check --brokers: the former brokers were {}, and partitions stay offline unless you also start {}.",
-            list(&former),
-            list(&new)
-        ));
-    }
-}
-
-/// Warns of topics that get fewer replicas than they had, or that were being restored at the time
-/// of the cut.
-fn warn_of_topics(cut: &Cut, layout: &Layout) {
-    let saved = cut.image().unwrap_or_default();
-    let count = layout.brokers.len();
-    if saved
-        .topics
-        .iter()
-        .any(|it| it.partitions.values().any(|it| it.replicas.len() > count))
-    {
-        print(&format!(
-            "Topics with more replicas get only {count}, and keep their min.insync.replicas."
-        ));
-    }
-    for topic in saved
-        .topics
-        .sorted()
-        .into_iter()
-        .filter(|it| saved.is_being_restored(&it.name))
-    {
-        print(&format!(
-            "The topic {} was being restored at that time, and is unfinished.",
-            topic.name
-        ));
-    }
-}
-
-fn list(ids: &[NodeId]) -> String {
-    Vec::from_iter(ids.iter().map(ToString::to_string)).join(",")
 }

@@ -5,12 +5,14 @@
 //!
 //! - `source`: opens the backup, and chooses and checks a cut
 //! - `cluster`: restores the whole cluster
+//! - `plan`: prints what that restore will do
 //! - `former_cluster`: checks that the cluster of the backup has stopped
 //! - `topic`: restores one topic into a running cluster
 //! - `text`: times, sizes and progress
 
 mod cluster;
 mod former_cluster;
+mod plan;
 mod source;
 mod text;
 mod topic;

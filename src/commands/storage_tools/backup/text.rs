@@ -6,7 +6,7 @@ use std::time::Duration;
 use parking_lot::Mutex;
 
 use barnabas_backup::cut::SavedLog;
-use barnabas_base::units;
+use barnabas_base::{NodeId, units};
 use barnabas_os::clock;
 use barnabas_tool_support::time::{format_datetime, parse_datetime};
 
@@ -47,6 +47,10 @@ pub(super) fn age(ms: i64) -> String {
 
 pub(super) fn size(bytes: i64) -> String {
     units::bytes(bytes as f64)
+}
+
+pub(super) fn list(ids: &[NodeId]) -> String {
+    Vec::from_iter(ids.iter().map(ToString::to_string)).join(",")
 }
 
 /// A line for each topic, with the offsets of its partitions. Applications that keep offsets elsewhere
