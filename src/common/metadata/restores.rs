@@ -108,13 +108,21 @@ impl MetadataImage {
 
     /// Whether a topic has the [`options_while_restored`].
     pub fn is_being_restored(&self, topic: &str) -> bool {
+        self.restore_source(topic).is_some()
+    }
+
+    /// The `source` in a topic's [`options_while_restored`], if it has them.
+    pub fn restore_source(&self, topic: &str) -> Option<u32> {
         let value = |name| {
             self.configs
                 .option_value(&Resource::topic(topic), name)?
                 .parse::<i64>()
                 .ok()
         };
-        let source = value("retention.ms").and_then(|it| (i64::MAX - 1).checked_sub(it));
-        value("max.message.bytes") == Some(0) && source.is_some_and(|it| u32::try_from(it).is_ok())
+        if value("max.message.bytes")? != 0 {
+            return None;
+        }
+        let source = (i64::MAX - 1).checked_sub(value("retention.ms")?)?;
+        source.try_into().ok()
     }
 }

@@ -10,6 +10,7 @@ use futures_util::future::BoxFuture;
 
 use super::loading::Ending;
 use super::reading::bytes_below;
+use crate::catalog::CutName;
 use crate::cut;
 use crate::fault::{Fault, blocking};
 use barnabas_base::{LeaderEpoch, TopicId};
@@ -17,6 +18,7 @@ use barnabas_os::clock;
 use barnabas_protocol::codec::message;
 use barnabas_protocol::private_apis::RestoreRecordsRequest;
 use barnabas_protocol::records::any_batch::{AnyBatch, AnyBatches};
+use barnabas_protocol::records::checksum::crc32c;
 use barnabas_replica::partition::{Partition, commit};
 
 const COMMIT_TIMEOUT: Duration = Duration::from_secs(10);
@@ -26,6 +28,11 @@ const COMMIT_TIMEOUT: Duration = Duration::from_secs(10);
 const SAVED_PRODUCER_BIT: i64 = 1 << 62;
 /// Requests with higher offsets are refused, so that later appends cannot overflow.
 const OFFSET_MAX: i64 = 1 << 62;
+
+/// The checksum by which the options of an unfinished topic identify its cut, and its name in there.
+pub fn source_checksum(cut: CutName, topic: &str) -> u32 {
+    crc32c(format!("{cut} {topic}").as_bytes())
+}
 
 message! {
     /// A request that appends restored batches to one partition.

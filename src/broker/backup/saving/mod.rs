@@ -12,6 +12,7 @@
 //! - `pacing`: spreads those uploads over time.
 //! - `writing`: the coordinator stores a cut whole or as a difference.
 //! - `sweep`: the coordinator deletes what has expired, and finds what is lost.
+//! - `unfinished_topics`: the cuts that it keeps for topics which are being restored.
 
 mod compaction;
 mod copies;
@@ -23,6 +24,7 @@ mod packing;
 mod rounds;
 mod service;
 mod sweep;
+mod unfinished_topics;
 mod writing;
 
 pub use self::service::Backup;

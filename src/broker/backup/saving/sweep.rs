@@ -113,6 +113,10 @@ impl Backup {
         if let Some(awaited) = self.awaited_cut() {
             spared.extend(expired.extract_if(.., |it| *it == awaited));
         }
+        let needed = self
+            .cuts_of_unfinished_topics(&expired, &catalog.cuts)
+            .await?;
+        spared.extend(expired.extract_if(.., |it| needed.contains(it)));
         // Cuts are deleted before packs. After a crash in between, the store has unused packs,
         // which the next sweep deletes, but no cut whose packs are gone.
         self.delete(term, expired.iter().map(ToString::to_string).collect())

@@ -18,7 +18,7 @@ use barnabas_admin::topics::{NewTopic, OverQuota};
 use barnabas_admin::{Admin, Mode, Outcome};
 use barnabas_backup::Fault;
 use barnabas_backup::catalog::CutName;
-use barnabas_backup::restoring::topic::Append;
+use barnabas_backup::restoring::topic::{Append, source_checksum};
 use barnabas_backup::restoring::{Batches, Selection};
 use barnabas_base::TopicId;
 use barnabas_client::{ClientError, Cluster, Retries, Target};
@@ -26,7 +26,6 @@ use barnabas_metadata::own_topics::is_internal_for_tools;
 use barnabas_metadata::restores::options_while_restored;
 use barnabas_protocol::error::ErrorCode;
 use barnabas_protocol::records::any_batch::AnyBatches;
-use barnabas_protocol::records::checksum::crc32c;
 
 /// How long an append is retried while its partition lacks a leader or its followers.
 const PATIENCE: Duration = Duration::from_secs(60);
@@ -359,7 +358,7 @@ impl<'a> NewLogs<'a> {
 /// The temporary options that close the topic. They contain a checksum of the cut and the source
 /// topic, by which a repeated command recognizes its own unfinished topic.
 fn closing_options(cut: CutName, topic: &str) -> [(&'static str, String); 4] {
-    options_while_restored(crc32c(format!("{cut} {topic}").as_bytes()))
+    options_while_restored(source_checksum(cut, topic))
 }
 
 /// Whether a saved option is set only at the end of the restore.
