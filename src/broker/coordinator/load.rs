@@ -1,5 +1,6 @@
 //! Loads a partition of an internal topic into the state machine of its coordinator.
 
+use std::fmt::Display;
 use std::sync::Arc;
 use std::time::Instant;
 
@@ -75,10 +76,13 @@ pub fn load_before<M: Hosted>(
                 return Ok(records);
             }
             batch.check_crc().map_err(bad)?;
-            records += match &batch {
-                AnyBatch::Current(batch) => replay(machine, batch, partition)?,
-                AnyBatch::Legacy(batch) => replay_legacy(machine, batch, partition)?,
-            };
+            if let AnyBatch::Current(batch) = &batch {
+                machine.begin_loading_batch(batch.header.base_offset);
+            }
+            let limit = partition.reader().config().inflated_bytes_max;
+            records += visit_entries(&batch, limit, &partition.name, &mut |it| {
+                machine.replay(&it)
+            })?;
             offset = batch.last_offset() + 1;
         }
         if offset == before {
@@ -87,15 +91,28 @@ pub fn load_before<M: Hosted>(
     }
 }
 
-fn replay<M: Hosted>(
-    machine: &mut M,
+/// Decodes the entries of a batch, and returns the number of its records. `limit` is the most that
+/// the batch may inflate to, and `partition` is for the log.
+pub fn visit_entries<R: StoredRecord>(
+    batch: &AnyBatch<'_>,
+    limit: u64,
+    partition: &dyn Display,
+    visit: &mut dyn FnMut(JournalEntry<R>),
+) -> Result<u64, LoadError> {
+    match batch {
+        AnyBatch::Current(batch) => visit_current(batch, limit, partition, visit),
+        AnyBatch::Legacy(batch) => visit_legacy(batch, limit, partition, visit),
+    }
+}
+
+fn visit_current<R: StoredRecord>(
     batch: &Batch<'_>,
-    partition: &Partition,
+    limit: u64,
+    partition: &dyn Display,
+    visit: &mut dyn FnMut(JournalEntry<R>),
 ) -> Result<u64, LoadError> {
     let header = &batch.header;
     let offset = header.base_offset;
-    machine.begin_loading_batch(offset);
-    let limit = partition.reader().config().inflated_bytes_max;
     let bad = |source| LoadError::Records { offset, source };
     let records = Records::decompress(batch, limit).map_err(bad)?;
     let producer = Producer {
@@ -116,7 +133,7 @@ fn replay<M: Hosted>(
                 coordinator_epoch,
             }) = control
             {
-                machine.replay(&JournalEntry::EndTransaction {
+                visit(JournalEntry::EndTransaction {
                     timestamp: None,
                     producer,
                     coordinator_epoch,
@@ -126,28 +143,25 @@ fn replay<M: Hosted>(
             continue;
         }
         count += 1;
-        let producer = header.is_transactional().then_some(producer);
-        replay_record(
-            machine,
-            key,
-            record.value,
-            record.headers(),
-            producer,
-            partition,
-            offset,
-        );
+        match decode(key, record.value, record.headers(), partition, offset) {
+            Some(record) if header.is_transactional() => {
+                visit(JournalEntry::Transactional(producer, record));
+            }
+            Some(record) => visit(JournalEntry::Record(record)),
+            None => {}
+        }
     }
     Ok(count)
 }
 
-/// Replays a batch in a message format older than version 2.
-fn replay_legacy<M: Hosted>(
-    machine: &mut M,
+/// Decodes a batch in a message format older than version 2.
+fn visit_legacy<R: StoredRecord>(
     batch: &LegacyBatch<'_>,
-    partition: &Partition,
+    limit: u64,
+    partition: &dyn Display,
+    visit: &mut dyn FnMut(JournalEntry<R>),
 ) -> Result<u64, LoadError> {
     let offset = batch.last_offset();
-    let limit = partition.reader().config().inflated_bytes_max;
     let bad = |source| LoadError::Records { offset, source };
     let messages = batch.messages(limit).map_err(bad)?;
     let mut count = 0;
@@ -157,34 +171,31 @@ fn replay_legacy<M: Hosted>(
         let value = message.value().map_err(|source| bad(source.into()))?;
         let Some(key) = key else { continue };
         count += 1;
-        replay_record(machine, key, value, [], None, partition, offset);
+        if let Some(record) = decode(key, value, [], partition, offset) {
+            visit(JournalEntry::Record(record));
+        }
     }
     Ok(count)
 }
 
-/// Replays one record. A transactional record stays pending until its transaction ends.
-fn replay_record<'a, M: Hosted>(
-    machine: &mut M,
+/// Decodes one record. Returns `None` if it is corrupt, or has a type of a later Kafka version.
+fn decode<'a, R: StoredRecord>(
     key: &[u8],
     value: Option<&[u8]>,
     headers: impl IntoIterator<Item = Header<'a>>,
-    producer: Option<Producer>,
-    partition: &Partition,
+    partition: &dyn Display,
     offset: i64,
-) {
-    match M::Stored::decode(key, value) {
-        Ok(Some(mut record)) => {
+) -> Option<R> {
+    match R::decode(key, value) {
+        Ok(record) => {
+            let mut record = record?;
             headers.into_iter().for_each(|it| record.read_header(it));
-            match producer {
-                Some(producer) => machine.replay(&JournalEntry::Transactional(producer, record)),
-                None => machine.replay(&JournalEntry::Record(record)),
-            }
+            Some(record)
         }
-        // Record types of later Kafka versions are skipped.
-        Ok(None) => {}
         Err(error) => {
             let key = Bytes::copy_from_slice(key);
-            warn!(partition = %partition.name, offset, ?key, %error, "skipping a corrupt record");
+            warn!(%partition, offset, ?key, %error, "skipping a corrupt record");
+            None
         }
     }
 }
