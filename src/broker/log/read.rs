@@ -282,6 +282,11 @@ impl LogReader {
         self.shared.config()
     }
 
+    /// One field of [`Self::config`], without a copy of the others.
+    pub fn max_message_bytes(&self) -> usize {
+        self.shared.config.read().max_message_bytes
+    }
+
     /// The first offset of the oldest transaction that has no marker in this log.
     pub fn first_open_txn_offset(&self) -> Option<i64> {
         let offset = self.shared.first_open_txn_offset.load(Ordering::Acquire);

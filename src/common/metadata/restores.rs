@@ -81,6 +81,40 @@ pub fn options_while_restored(source: u32) -> [(&'static str, String); 4] {
     ]
 }
 
+/// How far the restore of a single topic is. In both stages, consumers see no leaders and cannot
+/// read, so they keep their positions until the topic has all its records.
+///
+/// ```text
+/// created -> Groups -> Records -> open
+/// ```
+///
+/// The stage is stored in an option that has no effect beside the [`options_while_restored`].
+/// Earlier releases neither set it nor act on it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum TopicStage {
+    /// The offsets of groups are being restored. Clients can neither fetch nor commit them.
+    Groups,
+    /// The groups have their offsets, and the records are being loaded.
+    Records,
+}
+
+impl TopicStage {
+    pub const OPTION: &str = "delete.retention.ms";
+
+    /// The value of [`Self::OPTION`] in this stage.
+    pub fn value(self) -> &'static str {
+        match self {
+            Self::Groups => "9223372036854775801",
+            Self::Records => "9223372036854775802",
+        }
+    }
+
+    pub fn from_value(value: &str) -> Option<Self> {
+        let mut stages = [Self::Groups, Self::Records].into_iter();
+        stages.find(|it| it.value() == value)
+    }
+}
+
 impl MetadataImage {
     pub fn restore(&self) -> Option<Restore> {
         let mut fields = self
@@ -109,6 +143,19 @@ impl MetadataImage {
     /// Whether a topic has the [`options_while_restored`].
     pub fn is_being_restored(&self, topic: &str) -> bool {
         self.restore_source(topic).is_some()
+    }
+
+    /// The stage of a topic that is being restored.
+    pub fn restore_stage(&self, topic: &str) -> Option<TopicStage> {
+        let value = self
+            .configs
+            .option_value(&Resource::topic(topic), TopicStage::OPTION)?;
+        TopicStage::from_value(value).filter(|_| self.is_being_restored(topic))
+    }
+
+    /// Whether a topic is being restored, and its groups may not have their offsets yet.
+    pub fn awaits_offsets(&self, topic: &str) -> bool {
+        self.restore_stage(topic) == Some(TopicStage::Groups)
     }
 
     /// The `source` in a topic's [`options_while_restored`], if it has them.

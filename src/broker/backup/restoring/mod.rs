@@ -5,8 +5,10 @@
 //! - `founding`: prepares its first node, and hands it the store.
 //! - `loading`: fills the replicas of a broker before it may lead them.
 //! - `topic`: appends saved batches to a new topic of a running cluster.
+//! - `groups`: reads the offsets that groups had for that topic.
 
 mod founding;
+pub mod groups;
 mod loading;
 mod plan;
 mod reading;

@@ -35,7 +35,21 @@ pub fn source_checksum(cut: CutName, topic: &str) -> u32 {
 }
 
 message! {
-    /// A request that appends restored batches to one partition.
+    /// Where a group continues in one partition.
+    pub struct GroupOffset {
+        partition: i32,
+        offset: i64,
+        metadata: String,
+    }
+
+    /// The committed offsets of a group in one topic, or the start offsets of a share group.
+    pub struct GroupOffsets {
+        id: String,
+        is_share_group: bool,
+        partitions: Vec<GroupOffset>,
+    }
+
+    /// A request that appends restored batches to one partition, or else restores groups.
     pub struct Append {
         topic: TopicId,
         partition: i32,
@@ -46,10 +60,24 @@ message! {
         // Only in the last request of a partition, which has no batches: the bounds of its log.
         log_start: i64 = -1,
         end: i64 = -1,
+    } tagged {
+        // Only in a request to the coordinator of these groups, which names no partition.
+        0 groups: Vec<GroupOffsets>,
     }
 }
 
 impl Append {
+    /// The request that gives a group its offsets. A broker of an earlier release skips the tagged
+    /// field, and responds NOT_LEADER_OR_FOLLOWER for the partition -1. Later ones never do.
+    pub fn of_group(topic: TopicId, group: GroupOffsets) -> Self {
+        Self {
+            topic,
+            partition: -1,
+            groups: vec![group],
+            ..Self::default()
+        }
+    }
+
     pub fn to_request(&self) -> RestoreRecordsRequest {
         RestoreRecordsRequest(cut::encode(self).into())
     }

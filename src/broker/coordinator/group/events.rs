@@ -276,6 +276,10 @@ impl GroupMachine {
                 self.raise_offsets(ctx, &req);
                 Answer::RaiseOffsets(())
             }
+            Event::RestoreOffsets(req) => Answer::RestoreOffsets(self.restore_offsets(ctx, &req)),
+            Event::RestoreShareOffsets(req) => {
+                Answer::RestoreShareOffsets(self.restore_share_offsets(ctx, request_id, &req.0)?)
+            }
             Event::ExpireOffsets(_) => {
                 self.expire_offsets(ctx);
                 Answer::ExpireOffsets(())

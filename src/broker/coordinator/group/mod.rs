@@ -13,6 +13,7 @@
 //! - `modern`: what consumer groups, share groups and streams groups have in common.
 //! - `offsets`: commits, fetches, deletes and expires offsets.
 //! - `lost_offsets`: decides which commits lie in records that an unclean election has lost.
+//! - `restored_offsets`: gives groups their offsets for a topic that returns from the backup.
 //! - `describe`: lists, describes and deletes groups.
 //! - `rebalance_log`: logs each rebalance with its reason and duration.
 //! - `scenario`: runs the state machine in tests.
@@ -43,6 +44,7 @@ pub mod records;
 #[cfg(test)]
 mod refusal_test;
 pub mod requests;
+mod restored_offsets;
 #[cfg(test)]
 pub(super) mod scenario;
 mod share;

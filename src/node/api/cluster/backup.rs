@@ -1,4 +1,5 @@
-//! Messages from the coordinator of the backup, and the records of `barnabas restore --topic`.
+//! Messages from the coordinator of the backup, and the records and offsets of
+//! `barnabas restore --topic`.
 
 use std::sync::Arc;
 
@@ -7,7 +8,9 @@ use barnabas_api_common::context::RequestContext;
 use barnabas_api_common::private;
 use barnabas_api_common::serve::{Refuse, Reply};
 use barnabas_backup::Fault;
-use barnabas_backup::restoring::topic::Append;
+use barnabas_backup::restoring::topic::{Append, GroupOffsets};
+use barnabas_base::TopicId;
+use barnabas_coordinator::group::requests::{RestoreOffsets, RestoreShareOffsets, RestoredOffset};
 use barnabas_protocol::error::{ErrorCode, Refusal};
 use barnabas_protocol::private_apis::{
     BackupMessageRequest, PrivateResponse, RestoreRecordsRequest,
@@ -60,8 +63,8 @@ pub(crate) async fn backup_message(
     .into())
 }
 
-/// Appends restored records to a partition. An operator may send this on any listener, so it
-/// accepts only a topic that is marked as being restored.
+/// Appends restored records to a partition, or sets the offsets of groups. An operator may send this
+/// on any listener, so it accepts only a topic that is marked as being restored.
 pub(crate) async fn restore_records(
     ctx: RequestContext,
     request: Arc<RestoreRecordsRequest>,
@@ -82,6 +85,12 @@ pub(crate) async fn restore_records(
             "the topic is not being restored",
         ));
     }
+    if !append.groups.is_empty() {
+        for group in append.groups {
+            restore_group(&ctx, append.topic, group).await?;
+        }
+        return Ok(PrivateResponse::default().into());
+    }
     let partition = ctx
         .broker
         .replicas
@@ -89,6 +98,32 @@ pub(crate) async fn restore_records(
         .ok_or(ErrorCode::NotLeaderOrFollower)?;
     append.apply(partition).await.map_err(refusal)?;
     Ok(PrivateResponse::default().into())
+}
+
+async fn restore_group(
+    ctx: &RequestContext,
+    topic: TopicId,
+    group: GroupOffsets,
+) -> Result<(), Refusal> {
+    let partitions = group.partitions.into_iter().map(|it| RestoredOffset {
+        partition: it.partition,
+        offset: it.offset,
+        metadata: it.metadata.into(),
+    });
+    let request = RestoreOffsets {
+        group: group.id.as_str().into(),
+        topic,
+        partitions: partitions.collect(),
+    };
+    let groups = &ctx.broker.groups;
+    if !group.is_share_group {
+        return groups.send(&group.id, request).await?;
+    }
+    let failures = groups
+        .send(&group.id, RestoreShareOffsets(request))
+        .await??;
+    let mut failures = failures.into_values().flat_map(|it| it.into_values());
+    failures.next().map_or(Ok(()), Err)
 }
 
 /// Converts a fault. That of a partition gets the code after which the sender tries again.

@@ -343,6 +343,18 @@ impl RequestContext {
             .map_err(partition_error)
     }
 
+    /// Refuses a consumer while the topic of a partition is being restored. It would take the end of
+    /// the half-loaded log for the real one, and reset its position.
+    pub fn check_readable(&self, partition: &Partition) -> Result<(), ErrorCode> {
+        // Every fetch gets here. The first condition spares ordinary topics the search for options.
+        if partition.reader().max_message_bytes() == 0
+            && self.image().restore_stage(&partition.name.topic).is_some()
+        {
+            return Err(ErrorCode::NotLeaderOrFollower);
+        }
+        Ok(())
+    }
+
     /// The client, as DescribeGroups and ConsumerGroupDescribe show it.
     pub fn client(&self) -> Client {
         let id = self.client_id.as_ref();

@@ -233,6 +233,9 @@ async fn find_offset(
         return Err(ErrorCode::UnsupportedVersion);
     }
     let partition = ctx.hosted_partition(topic, requested.partition_index)?;
+    if replica_id == CONSUMER_REPLICA_ID {
+        ctx.check_readable(&partition)?;
+    }
     let epoch = match ctx.version {
         ..4 => -1,
         _ => requested.current_leader_epoch,

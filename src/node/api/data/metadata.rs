@@ -289,6 +289,14 @@ fn topic_response(ctx: &RequestContext, topic: &Topic) -> MetadataResponseTopic 
         .with_name(Some(topic_name(&topic.name)))
         .with_is_internal(is_coordinator_topic(&topic.name))
         .with_partitions(partitions.collect());
+    // Without leaders, clients wait quietly until a restored topic opens, whereas they repeat a
+    // refused fetch at once. DescribeTopicPartitions still has the leaders, for the restore itself.
+    if ctx.image().restore_stage(&topic.name).is_some() {
+        for partition in &mut response.partitions {
+            partition.error_code = ErrorCode::LeaderNotAvailable.code();
+            partition.leader_id = BrokerId(-1);
+        }
+    }
     if ctx.version >= 10 {
         response.topic_id = topic.id.0.into();
     }

@@ -73,6 +73,7 @@ fn find_records(
         return None;
     }
     partition.check_leader(request.current_leader_epoch).ok()?;
+    ctx.check_readable(partition).ok()?;
     let offsets = partition.offsets();
     let log = partition.reader();
     if request.reads_committed && !log.has_no_aborted_transactions_from(request.fetch_offset) {

@@ -37,7 +37,8 @@ pub use self::consumer::{
 pub(crate) use self::consumer::{StoreResolvedRegexes, UnresolvedPatterns};
 pub use self::offsets::{
     CommitOffsets, CommittedPartition, CommittedTopic, DeleteOffsets, ExpireOffsets, FetchOffsets,
-    FetchedOffset, FetchedTopic, RaiseOffsets, RequestedTopic,
+    FetchedOffset, FetchedTopic, RaiseOffsets, RequestedTopic, RestoreOffsets, RestoreShareOffsets,
+    RestoredOffset,
 };
 pub(crate) use self::offsets::{
     DeleteTopicOffsets, EndOffsetTransaction, Loss, PeekOffsets, PerPartition,
@@ -76,6 +77,8 @@ define_requests! {
     DeleteTopicOffsets -> ();
     ExpireOffsets -> ();
     RaiseOffsets -> ();
+    RestoreOffsets -> Result<(), Refusal>;
+    RestoreShareOffsets -> Result<PartitionFailures, Refusal>;
     PeekOffsets -> Result<Vec<FetchedTopic>, ErrorCode>;
     ConsumerHeartbeat -> Result<ConsumerHeartbeatResult, Refusal>;
     DescribeConsumerGroups -> Vec<Result<DescribedConsumerGroup, Refusal>>;

@@ -155,6 +155,26 @@ pub struct DeleteTopicOffsets {
     pub(crate) topics: Vec<(Arc<str>, TopicId)>,
 }
 
+/// Sets the offsets of a group, with or without members, for a topic that is being restored from
+/// the backup.
+#[derive(Clone, Debug)]
+pub struct RestoreOffsets {
+    pub group: Arc<str>,
+    pub topic: TopicId,
+    pub partitions: Vec<RestoredOffset>,
+}
+
+#[derive(Clone, Debug)]
+pub struct RestoredOffset {
+    pub partition: i32,
+    pub offset: i64,
+    pub metadata: Arc<str>,
+}
+
+/// Like [`RestoreOffsets`], for the start offsets of a share group.
+#[derive(Clone, Debug)]
+pub struct RestoreShareOffsets(pub RestoreOffsets);
+
 /// Deletes expired offsets and groups now, ahead of the periodic check.
 #[derive(Clone, Debug)]
 pub struct ExpireOffsets;

@@ -41,10 +41,26 @@ impl GroupMachine {
         request_id: RequestId,
         req: &AlterShareOffsets,
     ) -> Option<Result<PartitionFailures, Refusal>> {
+        if self
+            .share(&req.group)
+            .is_some_and(|it| !it.members.is_empty())
+        {
+            return Some(Err(ErrorCode::NonEmptyGroup.into()));
+        }
+        self.set_start_offsets(ctx, req, Purpose::AlterOffsets(request_id))
+    }
+
+    /// Replaces the states of partitions, which no member of the group may be reading.
+    pub(in crate::group) fn set_start_offsets(
+        &mut self,
+        ctx: &mut EventContext,
+        req: &AlterShareOffsets,
+        purpose: Purpose,
+    ) -> Option<Result<PartitionFailures, Refusal>> {
         let new = ShareGroup::new(req.group.clone());
         let exists = self.groups.contains_key(&req.group);
         let group = if exists {
-            self.idle_share_group(&req.group)
+            self.unchanging_share_group(&req.group)
         } else {
             Ok(&new)
         };
@@ -68,7 +84,6 @@ impl GroupMachine {
             }));
         }
         ctx.write(stored.record(&req.group));
-        let purpose = Purpose::AlterOffsets(request_id);
         self.start_change(ctx, &req.group, purpose, StateChange::Initialize(states));
         None
     }
@@ -112,10 +127,15 @@ impl GroupMachine {
 
     /// A share group that has neither members nor a pending change.
     fn idle_share_group(&self, id: &str) -> Result<&ShareGroup, Refusal> {
-        let group = self.find_share_group(id)?;
-        if !group.members.is_empty() {
+        if !self.find_share_group(id)?.members.is_empty() {
             return Err(ErrorCode::NonEmptyGroup.into());
         }
+        self.unchanging_share_group(id)
+    }
+
+    /// A share group that has no pending change.
+    fn unchanging_share_group(&self, id: &str) -> Result<&ShareGroup, Refusal> {
+        let group = self.find_share_group(id)?;
         if group.activity.change.is_some() {
             // Clients repeat a request after this error.
             let words = "An earlier change of the offsets of the group is not finished.";
@@ -262,6 +282,9 @@ impl GroupMachine {
                 Purpose::AlterOffsets(to) => {
                     ctx.respond(to, Answer::AlterShareOffsets(stored.map(|()| failures)));
                 }
+                Purpose::RestoreOffsets(to) => {
+                    ctx.respond(to, Answer::RestoreShareOffsets(stored.map(|()| failures)));
+                }
                 Purpose::DeleteOffsets(to, mut refused) => {
                     for (topic, partitions) in failures {
                         refused.extend(partitions.into_values().next().map(|it| (topic, it)));
@@ -337,7 +360,7 @@ fn after_change(
             // A topic counts as initialized only as a whole. Otherwise the retry would take its
             // remaining partitions for newly added ones, and start them at offset 0.
             Purpose::Subscription if failed.is_some() => {}
-            Purpose::Subscription | Purpose::AlterOffsets(_) => {
+            Purpose::Subscription | Purpose::AlterOffsets(_) | Purpose::RestoreOffsets(_) => {
                 let has_failed = |index: &i32| failed.is_some_and(|it| it.contains_key(index));
                 for index in partitions.iter().filter(|index| !has_failed(index)) {
                     stored.finish_initializing(*topic, *index);

@@ -157,6 +157,7 @@ pub(crate) enum Purpose {
     /// Members are subscribed to partitions without a state.
     Subscription,
     AlterOffsets(RequestId),
+    RestoreOffsets(RequestId),
     /// The map has the topics of the request that are refused at once.
     DeleteOffsets(RequestId, BTreeMap<TopicId, Refusal>),
     DeleteGroup(RequestId),

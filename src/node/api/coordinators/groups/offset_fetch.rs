@@ -41,6 +41,10 @@ fn carries_leader_epoch(version: i16) -> bool {
     version >= 5
 }
 
+fn carries_unstable_offsets(version: i16) -> bool {
+    version >= 7
+}
+
 /// One group of a request, in the same form for all versions.
 struct RequestedGroup<'a> {
     group: &'a str,
@@ -182,6 +186,14 @@ async fn fetch_group_offsets(
     let mut refused = Vec::new();
     for topic in requested.topics.iter().flatten() {
         match topics_by.authorized_topic(ctx, Operation::Describe, (topic.name, topic.topic_id)) {
+            // A consumer that got no offset now would reset its position. So it has to ask again,
+            // and gets an error after which clients of its version do that.
+            Ok(Some(found)) if ctx.image().awaits_offsets(&found.name) => {
+                if !carries_unstable_offsets(ctx.version) {
+                    return Err(ErrorCode::CoordinatorLoadInProgress);
+                }
+                refused.push(refused_topic(topic, ErrorCode::UnstableOffsetCommit));
+            }
             Ok(found) => topics.push(RequestedTopic {
                 name: found.map_or_else(|| to_arc_str(topic.name), |it| it.name.clone()),
                 id: found.map_or(TopicId::ZERO, |it| it.id),

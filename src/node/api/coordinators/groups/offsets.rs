@@ -168,6 +168,10 @@ fn select_known_topics(
         let Ok(Some(found)) = found else {
             continue;
         };
+        // Until a restored topic has its offsets back, it still counts as deleted here.
+        if ctx.image().awaits_offsets(&found.name) {
+            continue;
+        }
         let partitions = topic.partitions.iter().enumerate();
         let (indexes, partitions): (Vec<_>, Vec<_>) = partitions
             .filter_map(|(nth, it)| {

@@ -140,7 +140,7 @@ pub(super) fn resolve_partitions(
             is_allowed = may_fetch(ctx, client, &requested);
         }
         let replica = if is_allowed {
-            find_replica(ctx, &requested, &mut topic)
+            find_replica(ctx, client, &requested, &mut topic)
         } else {
             Err(ErrorCode::TopicAuthorizationFailed)
         };
@@ -209,6 +209,7 @@ fn may_fetch(ctx: &RequestContext, client: FetchClient, requested: &RequestedPar
 /// the partitions of a topic mostly follow each other.
 fn find_replica<'a>(
     ctx: &'a RequestContext,
+    client: FetchClient,
     requested: &RequestedPartition,
     topic: &mut Option<&'a Arc<Topic>>,
 ) -> Result<Arc<Partition>, ErrorCode> {
@@ -226,8 +227,10 @@ fn find_replica<'a>(
         // The name belongs to a newer topic: the session's topic was deleted and created again.
         return Err(ErrorCode::InconsistentTopicId);
     }
-    ctx.broker
-        .replicas
-        .hosted_partition(topic.id, index)
-        .map_err(partition_error)
+    let replica = ctx.broker.replicas.hosted_partition(topic.id, index);
+    let replica = replica.map_err(partition_error)?;
+    if !client.is_follower() {
+        ctx.check_readable(&replica)?;
+    }
+    Ok(replica)
 }

@@ -233,9 +233,9 @@ impl PendingFetch {
     fn load(&self, id: PartitionId) -> Result<Arc<LoadedPartition>, ErrorCode> {
         let broker = &self.ctx.broker;
         let replica = broker.replicas.hosted_partition(id.0, id.1);
-        let loaded = broker
-            .shares
-            .load(&self.session, replica.map_err(partition_error)?);
+        let replica = replica.map_err(partition_error)?;
+        self.ctx.check_readable(&replica)?;
+        let loaded = broker.shares.load(&self.session, replica);
         loaded.map_err(|failure| to_refusal(failure).code)
     }
 
