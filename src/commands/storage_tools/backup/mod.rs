@@ -8,6 +8,7 @@
 //! - `plan`: prints what that restore will do
 //! - `former_cluster`: checks that the cluster of the backup has stopped
 //! - `topic`: restores one topic into a running cluster
+//! - `topic_groups`: gives the groups of that topic their offsets
 //! - `text`: times, sizes and progress
 
 mod cluster;
@@ -16,6 +17,7 @@ mod plan;
 mod source;
 mod text;
 mod topic;
+mod topic_groups;
 
 use std::process::ExitCode;
 
@@ -63,6 +65,9 @@ pub struct RestoreArgs {
     /// Give the topic another name.
     #[arg(long = "as", value_name = "NAME", requires = "topic")]
     name: Option<String>,
+    /// Give no group its saved offsets for the topic.
+    #[arg(long, requires = "topic")]
+    without_groups: bool,
     /// The brokers for --topic. The default is that of all tools, or else the node of --config.
     #[arg(long, value_name = "HOST:PORT", requires = "topic")]
     bootstrap_server: Option<String>,

@@ -1,8 +1,8 @@
-//! Restores one topic into a running cluster: creates it closed to producers, sends the saved batches to
-//! its leaders, and gives it its own options last.
+//! Restores one topic into a running cluster: creates it closed to clients, gives the groups their
+//! offsets, sends the saved batches to its leaders, and gives it its own options last.
 //!
 //! A cut is one restore point of the backup. The topic is closed by temporary options, with which
-//! it accepts no batch from a producer and deletes nothing.
+//! it accepts no batch from a producer, serves no consumer and deletes nothing.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -12,21 +12,25 @@ use tokio::sync::mpsc;
 use super::RestoreArgs;
 use super::source::Source;
 use super::text::{offsets, print, progress};
+use super::topic_groups;
 use crate::tiered::client_options;
 use barnabas_admin::configs::{ConfigChange, Keys, Resource, own_values};
 use barnabas_admin::topics::{NewTopic, OverQuota};
 use barnabas_admin::{Admin, Mode, Outcome};
 use barnabas_backup::Fault;
 use barnabas_backup::catalog::CutName;
-use barnabas_backup::restoring::topic::{Append, source_checksum};
+use barnabas_backup::restoring::groups::offsets_of_topic;
+use barnabas_backup::restoring::topic::{Append, GroupOffsets, source_checksum};
 use barnabas_backup::restoring::{Batches, Selection};
 use barnabas_base::TopicId;
 use barnabas_client::{ClientError, Cluster, Retries, Target};
 use barnabas_metadata::own_topics::is_internal_for_tools;
-use barnabas_metadata::restores::options_while_restored;
+use barnabas_metadata::restores::{TopicStage, options_while_restored};
 use barnabas_protocol::error::ErrorCode;
 use barnabas_protocol::records::any_batch::AnyBatches;
 
+/// The size of a page of DescribeTopicPartitions, which is Kafka's default.
+const PARTITIONS_PER_RESPONSE: i32 = 2000;
 /// How long an append is retried while its partition lacks a leader or its followers.
 const PATIENCE: Duration = Duration::from_secs(60);
 
@@ -40,8 +44,13 @@ pub(super) async fn restore(args: &RestoreArgs, topic: &str) -> Result<(), Strin
     let mut source = Source::open(&args.source, Some(topic)).await?;
     let mut target = NewLogs::connect(args, &source, name).await?;
     let is_begun = target.id.is_some();
+    let mut stage = Some(TopicStage::Groups);
     if is_begun {
-        source.catalog.cuts = vec![target.begun_from(&source.choices(), topic).await?];
+        let present = target.present_options().await?;
+        source.catalog.cuts = vec![target.begun_from(&present, &source.choices(), topic)?];
+        stage = present
+            .get(TopicStage::OPTION)
+            .and_then(|it| TopicStage::from_value(it));
     }
     let cut = source.choose().await?;
     let selection = Selection::new(&cut, Some(topic));
@@ -57,8 +66,9 @@ pub(super) async fn restore(args: &RestoreArgs, topic: &str) -> Result<(), Strin
         "will be created"
     };
     print(&format!(
-        "The topic {name} {verb} with these offsets and its former options. Groups get no offsets for it."
+        "The topic {name} {verb} with these offsets and its former options."
     ));
+    let groups = plan_groups(args, &source, &selection, stage).await?;
     if args.source.at.is_none()
         && target
             .has_original(topic, selection.logs[0].partition.id)
@@ -75,18 +85,61 @@ pub(super) async fn restore(args: &RestoreArgs, topic: &str) -> Result<(), Strin
         print(&source.conclude(&cut).await?);
         return Ok(());
     }
-    let failure = match target.load(&source, &selection).await {
+    let mut is_any_unset = false;
+    let fill = async {
+        if stage == Some(TopicStage::Groups) {
+            is_any_unset = !target
+                .restore_groups(&groups)
+                .await
+                .map_err(Failure::Cluster)?;
+        }
+        target.load(&source, &selection).await
+    };
+    let failure = match fill.await {
         Ok(()) => target.open(&saved_options).await.err(),
         Err(Failure::Cluster(why)) => Some(why),
         Err(Failure::Backup(fault)) => Some(source.explain(fault, cut.name()).await),
     };
     if let Some(why) = failure {
         return Err(format!(
-            "{why}\nThe topic {name} is unfinished, and takes no records. Repeat the command, or delete the topic."
+            "{why}\nThe topic {name} is unfinished, and closed to clients. Repeat the command, or delete the topic."
         ));
     }
-    print(&format!("The topic {name} is restored."));
+    print(&if is_any_unset {
+        format!("The topic {name} is restored, but not all offsets of its groups: see above.")
+    } else {
+        format!("The topic {name} is restored.")
+    });
     Ok(())
+}
+
+/// Prints what happens to the groups, and returns the offsets that this run has to set. `stage` is
+/// `None` for a topic that an earlier release has begun to restore.
+async fn plan_groups(
+    args: &RestoreArgs,
+    source: &Source<'_>,
+    selection: &Selection<'_>,
+    stage: Option<TopicStage>,
+) -> Result<Vec<GroupOffsets>, String> {
+    if stage == Some(TopicStage::Records) {
+        print("An earlier run has dealt with the offsets of its groups, which stay as they are.");
+        return Ok(Vec::new());
+    }
+    if args.without_groups || stage.is_none() {
+        print("Groups get no offsets for it, so their consumers begin at auto.offset.reset.");
+        return Ok(Vec::new());
+    }
+    let progress = progress("Of the groups, read");
+    let groups = offsets_of_topic(&source.archive, selection, &progress).await;
+    let groups = groups.map_err(|why| {
+        format!(
+            "the offsets of the groups cannot be read: {why}. Choose an older cut with --at, or restore only the records with --without-groups"
+        )
+    })?;
+    let topic = &selection.logs[0].partition.name;
+    let name = args.name.as_ref().unwrap_or(topic);
+    print(&topic_groups::describe(&groups, topic, name));
+    Ok(groups)
 }
 
 /// Why loading has failed: the backup cannot be read, or the cluster refuses the batches.
@@ -141,14 +194,13 @@ impl<'a> NewLogs<'a> {
 
     async fn find_leaders(&mut self) -> Result<(), ClientError> {
         self.cluster.refresh().await?;
-        if let Some(topic) = self
+        // Metadata responses hide the leaders of a topic that is being restored.
+        let names = [self.name.to_owned()];
+        let mut topics = self
             .admin
-            .metadata(Some(&[self.name]))
-            .await?
-            .topics
-            .pop()
-            .filter(|it| it.error.is_none())
-        {
+            .describe_topics(&names, PARTITIONS_PER_RESPONSE)
+            .await?;
+        if let Some(topic) = topics.pop().filter(|it| it.error.is_none()) {
             self.id.get_or_insert_with(|| topic.id.into());
             self.leaders = topic
                 .partitions
@@ -180,6 +232,10 @@ impl<'a> NewLogs<'a> {
         options.extend(
             closing_options(selection.cut.name(), &saved.name).map(|it| (it.0.to_owned(), it.1)),
         );
+        options.insert(
+            TopicStage::OPTION.to_owned(),
+            TopicStage::Groups.value().to_owned(),
+        );
         let replicas = image
             .partition(&saved.name, 0)
             .map_or(1, |it| it.replicas.len());
@@ -199,15 +255,22 @@ impl<'a> NewLogs<'a> {
         Ok((new, own))
     }
 
-    /// Returns the cut from which an interrupted run of this command has begun to restore the
-    /// topic. Fails if the existing topic has another origin.
-    async fn begun_from(&mut self, cuts: &[CutName], topic: &str) -> Result<CutName, String> {
+    /// The options that are set for the existing topic.
+    async fn present_options(&mut self) -> Result<Options, String> {
         let resource = [Resource::topic(self.name)];
         let entries = self.admin.describe_configs(&resource, Keys::All).await;
-        let present = own_values(
-            &resource[0],
-            only(entries, "the options of the topic cannot be read")?,
-        );
+        let entries = only(entries, "the options of the topic cannot be read")?;
+        Ok(own_values(&resource[0], entries))
+    }
+
+    /// Returns the cut from which an interrupted run of this command has begun to restore the
+    /// topic. Fails if the existing topic has another origin.
+    fn begun_from(
+        &self,
+        present: &Options,
+        cuts: &[CutName],
+        topic: &str,
+    ) -> Result<CutName, String> {
         let fits = |cut: &CutName| {
             closing_options(*cut, topic)
                 .iter()
@@ -244,6 +307,35 @@ impl<'a> NewLogs<'a> {
                 .await,
             "the topic cannot be created",
         )
+    }
+
+    /// Gives the groups their offsets, and then lets consumers fetch those. Returns whether all
+    /// groups have them.
+    async fn restore_groups(&mut self, groups: &[GroupOffsets]) -> Result<bool, String> {
+        let id = self.wait_for_id().await?;
+        let unset = topic_groups::restore(&mut self.cluster, id, groups).await?;
+        if !unset.is_empty() {
+            // The stage stays, so that a repeated command tries these groups again.
+            topic_groups::print_unset(&unset, self.name);
+            return Ok(false);
+        }
+        let next_stage = [(TopicStage::OPTION, Some(TopicStage::Records.value()))];
+        self.alter(next_stage.into(), Mode::Execute).await?;
+        Ok(true)
+    }
+
+    /// The id of the topic, which a broker may learn only a moment after the creation.
+    async fn wait_for_id(&mut self) -> Result<TopicId, String> {
+        let mut retries = Retries::new(PATIENCE);
+        loop {
+            self.find_leaders().await.map_err(|why| why.to_string())?;
+            if let Some(id) = self.id {
+                return Ok(id);
+            }
+            if !retries.wait().await {
+                return Err("the brokers do not list the new topic".to_owned());
+            }
+        }
     }
 
     /// Streams the saved batches from the store to the leaders, remote segments first. Then it
@@ -339,17 +431,27 @@ impl<'a> NewLogs<'a> {
         )))
     }
 
-    /// Opens the topic to producers, by replacing the temporary options with the saved ones.
+    /// Opens the topic to clients, by replacing the temporary options with the saved ones.
     async fn open(&mut self, saved: &Options) -> Result<(), String> {
         let mut values = BTreeMap::from(options_while_restored(0).map(|it| (it.0, None)));
+        values.insert(TopicStage::OPTION, None);
         values.extend(
             saved
                 .iter()
                 .map(|(name, value)| (name.as_str(), Some(value.as_str()))),
         );
+        self.alter(values, Mode::Execute).await
+    }
+
+    /// Sets options of the topic, and removes those without a value.
+    async fn alter(
+        &mut self,
+        values: BTreeMap<&str, Option<&str>>,
+        mode: Mode,
+    ) -> Result<(), String> {
         let change = ConfigChange::new(Resource::topic(self.name), values);
         only(
-            self.admin.alter_configs(&[change], Mode::Execute).await,
+            self.admin.alter_configs(&[change], mode).await,
             "the options of the topic cannot be set",
         )
     }
