@@ -9,9 +9,11 @@
 //! - `former_cluster`: checks that the cluster of the backup has stopped
 //! - `topic`: restores one topic into a running cluster
 //! - `topic_groups`: gives the groups of that topic their offsets
+//! - `expiry`: which restored records retention will delete
 //! - `text`: times, sizes and progress
 
 mod cluster;
+mod expiry;
 mod former_cluster;
 mod plan;
 mod source;
@@ -27,6 +29,7 @@ use self::source::Source;
 use self::text::{parse_time, print};
 use super::tiered::BrokerArgs;
 use barnabas_backup::restoring::Selection;
+use barnabas_settings::parse_override;
 use barnabas_tool_support::output::print_error;
 use barnabas_tool_support::tool::run_to_end;
 
@@ -65,6 +68,10 @@ pub struct RestoreArgs {
     /// Give the topic another name.
     #[arg(long = "as", value_name = "NAME", requires = "topic")]
     name: Option<String>,
+    /// Replace a saved option of the topic, such as retention.ms=-1 to keep records that have expired;
+    /// can be repeated.
+    #[arg(long, value_name = "KEY=VALUE", requires = "topic", value_parser = parse_override)]
+    topic_config: Vec<(String, String)>,
     /// Give no group its saved offsets for the topic.
     #[arg(long, requires = "topic")]
     without_groups: bool,

@@ -42,7 +42,11 @@ pub(super) fn time(ms: i64) -> String {
 }
 
 pub(super) fn age(ms: i64) -> String {
-    units::time((clock::wall_ms() - ms).max(0) as f64 / 1000.0)
+    duration((clock::wall_ms() - ms).max(0))
+}
+
+pub(super) fn duration(ms: i64) -> String {
+    units::time(ms as f64 / 1000.0)
 }
 
 pub(super) fn size(bytes: i64) -> String {

@@ -10,6 +10,7 @@ use std::time::Duration;
 use tokio::sync::mpsc;
 
 use super::RestoreArgs;
+use super::expiry::Retention;
 use super::source::Source;
 use super::text::{offsets, print, progress};
 use super::topic_groups;
@@ -24,8 +25,10 @@ use barnabas_backup::restoring::topic::{Append, GroupOffsets, source_checksum};
 use barnabas_backup::restoring::{Batches, Selection};
 use barnabas_base::TopicId;
 use barnabas_client::{ClientError, Cluster, Retries, Target};
+use barnabas_metadata::image::MetadataImage;
 use barnabas_metadata::own_topics::is_internal_for_tools;
 use barnabas_metadata::restores::{TopicStage, options_while_restored};
+use barnabas_os::clock;
 use barnabas_protocol::error::ErrorCode;
 use barnabas_protocol::records::any_batch::AnyBatches;
 
@@ -59,15 +62,26 @@ pub(super) async fn restore(args: &RestoreArgs, topic: &str) -> Result<(), Strin
         source.describe(&cut),
         offsets(&selection.logs)
     ));
-    let (new, saved_options) = target.plan(&selection)?;
+    let image = cut.image().map_err(|why| why.to_string())?;
+    let options = final_options(&image, topic, &args.topic_config);
+    let new = target.plan(&selection, &image, &options);
+    if !args.topic_config.is_empty() {
+        target.check_options(&new, &options).await?;
+    }
     let verb = if is_begun {
         "was restored in part, and will be completed"
     } else {
         "will be created"
     };
+    let changes = args.topic_config.iter();
+    let changes = String::from_iter(changes.map(|(key, value)| format!(" It gets {key}={value}.")));
     print(&format!(
-        "The topic {name} {verb} with these offsets and its former options."
+        "The topic {name} {verb} with these offsets and its former options.{changes}"
     ));
+    let retention = Retention::of(&options, &image, &source.config);
+    for line in retention.describe_for_topic(cut.time_ms, clock::wall_ms()) {
+        print(&line);
+    }
     let groups = plan_groups(args, &source, &selection, stage).await?;
     if args.source.at.is_none()
         && target
@@ -96,7 +110,10 @@ pub(super) async fn restore(args: &RestoreArgs, topic: &str) -> Result<(), Strin
         target.load(&source, &selection).await
     };
     let failure = match fill.await {
-        Ok(()) => target.open(&saved_options).await.err(),
+        Ok(()) => target
+            .alter(opening_changes(&options), Mode::Execute)
+            .await
+            .err(),
         Err(Failure::Cluster(why)) => Some(why),
         Err(Failure::Backup(fault)) => Some(source.explain(fault, cut.name()).await),
     };
@@ -217,14 +234,10 @@ impl<'a> NewLogs<'a> {
         found.is_ok_and(|it| it.topics.iter().any(|it| TopicId::from(it.id) == id))
     }
 
-    /// Returns the topic as it is to be created, with the options that close it, and the saved
-    /// options that it gets at the end.
-    fn plan(&self, selection: &Selection<'_>) -> Result<(NewTopic, Options), String> {
-        let image = selection.cut.image().map_err(|why| why.to_string())?;
+    /// Returns the topic as it is to be created, with the options that close it. It gets `own` at the
+    /// end.
+    fn plan(&self, selection: &Selection<'_>, image: &MetadataImage, own: &Options) -> NewTopic {
         let saved = &selection.logs[0].partition;
-        let own = image.configs.options_of(&Resource::topic(&saved.name));
-        let mut own = own.map(|it| Options::clone(it)).unwrap_or_default();
-        own.retain(|name, _| !name.ends_with(".replication.throttled.replicas"));
         let mut options = own.clone();
         // Leave out, until the end, the options that would conflict with the temporary retention: a
         // local retention must not exceed that of the whole log, or differ from it without uploads.
@@ -252,7 +265,23 @@ impl<'a> NewLogs<'a> {
                 self.admin.nodes().len()
             ));
         }
-        Ok((new, own))
+        new
+    }
+
+    /// Fails if the cluster would refuse the options at the end. The closing options replace some of
+    /// them, so a mistake in those would otherwise show only after all records are loaded.
+    async fn check_options(&mut self, new: &NewTopic, own: &Options) -> Result<(), String> {
+        if self.id.is_some() {
+            return self.alter(opening_changes(own), Mode::Validate).await;
+        }
+        let opened = [NewTopic {
+            options: own.clone().into_iter().collect(),
+            ..new.clone()
+        }];
+        let outcomes = self
+            .admin
+            .create_topics(&opened, Mode::Validate, OverQuota::Delay);
+        only(outcomes.await, "the topic cannot be created")
     }
 
     /// The options that are set for the existing topic.
@@ -431,18 +460,6 @@ impl<'a> NewLogs<'a> {
         )))
     }
 
-    /// Opens the topic to clients, by replacing the temporary options with the saved ones.
-    async fn open(&mut self, saved: &Options) -> Result<(), String> {
-        let mut values = BTreeMap::from(options_while_restored(0).map(|it| (it.0, None)));
-        values.insert(TopicStage::OPTION, None);
-        values.extend(
-            saved
-                .iter()
-                .map(|(name, value)| (name.as_str(), Some(value.as_str()))),
-        );
-        self.alter(values, Mode::Execute).await
-    }
-
     /// Sets options of the topic, and removes those without a value.
     async fn alter(
         &mut self,
@@ -455,6 +472,26 @@ impl<'a> NewLogs<'a> {
             "the options of the topic cannot be set",
         )
     }
+}
+
+/// The options that the topic gets when it opens: the saved ones, with those of `--topic-config`.
+fn final_options(image: &MetadataImage, topic: &str, changes: &[(String, String)]) -> Options {
+    let saved = image.configs.options_of(&Resource::topic(topic));
+    let mut options = saved.map(|it| Options::clone(it)).unwrap_or_default();
+    options.retain(|name, _| !name.ends_with(".replication.throttled.replicas"));
+    options.extend(changes.iter().cloned());
+    options
+}
+
+/// The changes that open the topic to clients, by replacing the temporary options with its own.
+fn opening_changes(own: &Options) -> BTreeMap<&str, Option<&str>> {
+    let mut values = BTreeMap::from(options_while_restored(0).map(|it| (it.0, None)));
+    values.insert(TopicStage::OPTION, None);
+    values.extend(
+        own.iter()
+            .map(|(name, value)| (name.as_str(), Some(value.as_str()))),
+    );
+    values
 }
 
 /// The temporary options that close the topic. They contain a checksum of the cut and the source
