@@ -8,7 +8,7 @@ use std::sync::Arc;
 use tokio::sync::mpsc;
 
 use super::SourceArgs;
-use super::text::{age, print, progress, size, time};
+use super::text::{age, describe_at, print, progress, size, time};
 use barnabas_backup::catalog::{Catalog, CutName};
 use barnabas_backup::cut::Cut;
 use barnabas_backup::restoring::Selection;
@@ -16,7 +16,6 @@ use barnabas_backup::{Archive, Fault, Key};
 use barnabas_base::units::counted;
 use barnabas_config::BrokerConfig;
 use barnabas_config::remote_store::URL_OPTION;
-use barnabas_os::clock;
 use barnabas_tiered_storage::objects::Objects;
 use barnabas_tiered_storage::store;
 
@@ -40,6 +39,9 @@ pub(super) struct Source<'a> {
 
 impl<'a> Source<'a> {
     pub(super) async fn open(args: &'a SourceArgs, topic: Option<&'a str>) -> Result<Self, String> {
+        if let Some(at) = args.at {
+            print(&describe_at(at));
+        }
         let (config, location) = args.node.load()?;
         let key = Arc::new(Key::read(&config).map_err(|why| why.to_string())?);
         let archive = Archive {
@@ -236,12 +238,6 @@ impl<'a> Source<'a> {
                 size(selection.segment_bytes())
             ),
         ];
-        if let Some(at) = self.args.at.filter(|it| *it > clock::wall_ms()) {
-            lines.push(format!(
-                "--at names {}, which is in the future. Is its time zone missing?",
-                time(at)
-            ));
-        }
         if !cut.is_complete {
             lines.push(
                 "It is incomplete: some partitions may be older, and transactions torn.".to_owned(),

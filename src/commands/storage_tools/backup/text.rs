@@ -12,29 +12,74 @@ use barnabas_tool_support::time::{format_datetime, parse_datetime};
 
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(2);
 
-/// Parses RFC 3339, in which the seconds and the zone may be missing, or milliseconds since 1970.
+/// Parses RFC 3339, or milliseconds since 1970. The seconds and the zone may be missing, the zone may
+/// follow a space, and it may be `UTC`.
 pub(super) fn parse_time(text: &str) -> Result<i64, String> {
-    time_ms(text).ok_or_else(|| {
-        "write a time such as 2027-01-02T10:30:00Z or 2027-01-02T11:30+01:00".to_owned()
-    })
+    parse_time_at(text, clock::wall_ms())
 }
 
-fn time_ms(text: &str) -> Option<i64> {
-    let Some((date, rest)) = text.trim().split_once(['T', ' ']) else {
+fn parse_time_at(text: &str, now_ms: i64) -> Result<i64, String> {
+    let Time { ms, has_zone } = read_time(text.trim())
+        .ok_or("write a time such as 2027-01-02T10:30:00Z or 2027-01-02T11:30+01:00")?;
+    // This is a local time east of Greenwich. It would select the newest cut, which has the very
+    // mistake that the operator wants to undo.
+    if !has_zone && ms > now_ms {
+        return Err(format!(
+            "a time without a zone is in UTC, where it is only {}: add the zone, such as +01:00",
+            time(now_ms)
+        ));
+    }
+    Ok(ms)
+}
+
+struct Time {
+    ms: i64,
+    has_zone: bool,
+}
+
+fn read_time(text: &str) -> Option<Time> {
+    let Some((date, rest)) = text.split_once(['T', ' ']) else {
         // Milliseconds since 1970 have 13 digits, which excludes a time in seconds.
-        return text.parse().ok().filter(|_| text.len() == 13);
+        let ms = text.parse().ok().filter(|_| text.len() == 13)?;
+        return Some(Time { ms, has_zone: true });
     };
-    let (time, zone) = rest.split_at(rest.find(['Z', '+', '-']).unwrap_or(rest.len()));
+    let is_of_time = |it: char| it.is_ascii_digit() || ":.,".contains(it);
+    let (time, zone) = rest.split_at(rest.find(|it| !is_of_time(it)).unwrap_or(rest.len()));
     let (time, fraction) = time.split_once(['.', ',']).unwrap_or((time, ""));
     let seconds = if time.matches(':').count() == 1 {
         ":00"
     } else {
         ""
     };
+    let offset = zone_offset(zone.trim_start())?;
+    let ms = parse_datetime(&format!("{date}T{time}{seconds}.{fraction:0<3.3}{offset}")).ok()?;
+    let has_zone = !zone.is_empty();
     let is_plain = fraction.bytes().all(|it| it.is_ascii_digit());
-    parse_datetime(&format!("{date}T{time}{seconds}.{fraction:0<3.3}{zone}"))
-        .ok()
-        .filter(|_| is_plain)
+    is_plain.then_some(Time { ms, has_zone })
+}
+
+/// A zone as `parse_datetime` needs it. That function ignores whatever follows a zone, so this one
+/// returns `None` for anything else.
+fn zone_offset(zone: &str) -> Option<&str> {
+    if ["", "Z", "UTC"].contains(&zone) {
+        return Some("Z");
+    }
+    let shape = zone
+        .strip_prefix(['+', '-'])?
+        .replace(|it: char| it.is_ascii_digit(), "0");
+    ["00", "0000", "00:00"]
+        .contains(&shape.as_str())
+        .then_some(zone)
+}
+
+/// Says how the time of `--at` was read, so that a missing or wrong zone shows.
+pub(super) fn describe_at(ms: i64) -> String {
+    let when = if ms > clock::wall_ms() {
+        "which is in the future".to_owned()
+    } else {
+        format!("which was {} ago", age(ms))
+    };
+    format!("--at is read as {} (UTC), {when}.", time(ms))
 }
 
 pub(super) fn time(ms: i64) -> String {
@@ -114,11 +159,14 @@ mod tests {
 
     #[test]
     fn times_are_read_as_people_and_programs_write_them() {
-        let read = |text| parse_time(text).ok().map(time);
+        let read = |text| parse_time_at(text, i64::MAX).ok().map(time);
         for text in [
             "2027-01-02T10:30:00Z",
             "2027-01-02 10:30",
             "2027-01-02T11:30+01:00",
+            "2027-01-02 10:30:00 UTC",
+            "2027-01-02 11:30:00 +0100",
+            "2027-01-02 05:00:00.000 -05:30",
             "1798885800000",
         ] {
             assert_eq!(read(text).unwrap(), "2027-01-02T10:30:00.000Z", "{text}");
@@ -131,10 +179,20 @@ mod tests {
             "2027-01-02",
             "2027-01-02 10:30 CET",
             "2027-01-02 10:30:00.000 CET",
+            "2027-01-02 10:30 UTC+1",
+            "2027-01-02 10:30 +01:0",
             "1798885800",
             "T",
         ] {
             assert_eq!(read(text), None, "{text}");
         }
+    }
+
+    #[test]
+    fn a_time_in_the_future_needs_a_zone() {
+        let now_ms = 1_798_885_800_000;
+        assert!(parse_time_at("2027-01-02 10:30", now_ms).is_ok());
+        assert!(parse_time_at("2027-01-02 10:31", now_ms).is_err());
+        assert!(parse_time_at("2027-01-02 10:31 UTC", now_ms).is_ok());
     }
 }
