@@ -38,7 +38,7 @@ pub(super) async fn restore(args: &RestoreArgs) -> Result<(), String> {
         args.rehearse,
     );
     let founding = founding.await.map_err(|why| why.to_string())?;
-    plan::print_plan(&cut, &founding, args.rehearse);
+    let advice = plan::print_plan(&source, &cut, &founding, args.rehearse).await;
     if !args.rehearse
         && source
             .catalog
@@ -51,6 +51,7 @@ pub(super) async fn restore(args: &RestoreArgs) -> Result<(), String> {
         );
     }
     let obstacle = check_node(&source, &founding, args.rehearse).await;
+    let obstacle = obstacle.and_then(|()| plan::check_space(args, &founding, config));
     if !args.execute {
         if let Err(why) = obstacle {
             print(&format!("Before --execute: {why}."));
@@ -72,9 +73,9 @@ pub(super) async fn restore(args: &RestoreArgs) -> Result<(), String> {
         voters, brokers, ..
     } = &founding.layout;
     let next = if args.rehearse {
-        "This rehearsal has no backup, so keep real applications away from it."
+        "This rehearsal has no backup, so keep real applications away from it.".to_owned()
     } else {
-        "Then restart the applications."
+        format!("Then restart the applications. {advice}")
     };
     print(&if voters.len() == 1 && voters == brokers {
         format!("The cluster is restored. Start the node. {next}")

@@ -3,10 +3,14 @@
 //! A cut is one restore point of the backup. It does not have the timestamps of its records, so the
 //! plans can only name the time before which records expire.
 
-use super::text::{duration, size, time};
+use std::collections::BTreeMap;
+
+use super::text::{capped, duration, size, time};
 use barnabas_config::{BrokerConfig, OptionValues};
 use barnabas_metadata::image::MetadataImage;
 use barnabas_metadata::image::configs::Resource;
+use barnabas_metadata::own_topics::is_internal_for_tools;
+use barnabas_metadata::restores::Restore;
 
 /// The options of retention that a topic can inherit from those stored for all brokers.
 const INHERITED_OPTIONS: [&str; 3] = ["retention.ms", "retention.bytes", "cleanup.policy"];
@@ -56,6 +60,51 @@ impl Retention {
         });
         by_time.into_iter().chain(by_size).collect()
     }
+}
+
+/// The lines for the plan of a whole cluster, one for each retention time. `image` is the metadata
+/// of the restored cluster.
+pub(super) fn describe_for_cluster(
+    image: &MetadataImage,
+    config: &BrokerConfig,
+    cut_ms: i64,
+    now_ms: i64,
+) -> Option<String> {
+    let mut topics_by_retention = BTreeMap::<_, Vec<_>>::new();
+    for topic in image.topics.sorted() {
+        let own = image.configs.options_of(&Resource::topic(&*topic.name));
+        let own = own.map(|it| OptionValues::clone(it)).unwrap_or_default();
+        if let Some(ms) = Retention::of(&own, image, config).ms
+            && !is_internal_for_tools(&topic.name)
+            && !image.is_being_restored(&topic.name)
+        {
+            topics_by_retention
+                .entry(ms)
+                .or_default()
+                .push(topic.name.to_string());
+        }
+    }
+    let restore = image.restore()?;
+    let started_now = Restore {
+        outage_ms: restore.outage_ms.start..now_ms,
+        ..restore
+    };
+    let lines = Vec::from_iter(topics_by_retention.iter().map(|(&ms, topics)| {
+        let resumes_ms = started_now.retention_resumes_ms(ms).max(now_ms);
+        format!(
+            "after {}, {} in {} (retention {})",
+            duration(resumes_ms - now_ms),
+            records_before(resumes_ms.saturating_sub(ms), cut_ms),
+            capped(topics, ", "),
+            duration(ms)
+        )
+    }));
+    (!lines.is_empty()).then(|| {
+        format!(
+            "If the cluster starts now, records expire as follows, unless you raise retention.ms before then:\n  {}",
+            capped(&lines, "\n  ")
+        )
+    })
 }
 
 fn records_before(limit_ms: i64, cut_ms: i64) -> String {

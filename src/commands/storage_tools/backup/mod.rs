@@ -62,6 +62,9 @@ pub struct RestoreArgs {
     /// Create a cluster that can never write to the store, beside the original.
     #[arg(long, conflicts_with = "topic")]
     rehearse: bool,
+    /// Restore even if the records are larger than the free space, as on a file system that compresses.
+    #[arg(long, conflicts_with = "topic")]
+    skip_space_check: bool,
     /// Restore only this topic into the running cluster, from the last cut that has it.
     #[arg(long, value_name = "TOPIC")]
     topic: Option<String>,

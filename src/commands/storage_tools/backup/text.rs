@@ -10,6 +10,7 @@ use barnabas_base::{NodeId, units};
 use barnabas_os::clock;
 use barnabas_tool_support::time::{format_datetime, parse_datetime};
 
+const NAMES_MAX: usize = 20;
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(2);
 
 /// Parses RFC 3339, or milliseconds since 1970. The seconds and the zone may be missing, the zone may
@@ -100,6 +101,17 @@ pub(super) fn size(bytes: i64) -> String {
 
 pub(super) fn list(ids: &[NodeId]) -> String {
     Vec::from_iter(ids.iter().map(ToString::to_string)).join(",")
+}
+
+/// Joins names, of which a long list shows only the first.
+pub(super) fn capped(names: &[String], separator: &str) -> String {
+    let (shown, rest) = names.split_at(names.len().min(NAMES_MAX));
+    let shown = shown.join(separator);
+    if rest.is_empty() {
+        shown
+    } else {
+        format!("{shown}{separator}and {} more", rest.len())
+    }
 }
 
 /// A line for each topic, with the offsets of its partitions. Applications that keep offsets elsewhere
