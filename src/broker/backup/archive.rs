@@ -21,7 +21,7 @@ use barnabas_protocol::codec::Field;
 use barnabas_protocol::records::compress::{Codec, Compression, decompress};
 use barnabas_tiered_storage::fault::Fault as StoreFault;
 use barnabas_tiered_storage::objects::Objects;
-use barnabas_tiered_storage::store::Pace;
+use barnabas_tiered_storage::store::{Pace, StoreError};
 
 /// An object holds at least one batch, whatever its size.
 const OBJECT_BYTES_MAX: u64 = i32::MAX as u64;
@@ -136,6 +136,19 @@ impl Archive {
         };
         let key = self.key.clone();
         blocking(move || key.open(&name, object.into()).map(Bytes::from)).await
+    }
+
+    /// Encrypts and uploads an object, unless one of that name exists.
+    pub(crate) async fn create(&self, name: String, content: Vec<u8>) -> Result<(), Fault> {
+        let key = self.key.clone();
+        let (object, name) = blocking(move || Ok((key.seal(&name, content), name))).await?;
+        match self.objects.create(&name, object.into()).await {
+            Err(StoreFault::Store {
+                source: StoreError::Exists,
+                ..
+            }) => Ok(()),
+            created => Ok(created?),
+        }
     }
 
     /// Encrypts and uploads an object. `pace` spreads the upload over time.

@@ -108,6 +108,11 @@ impl Cut {
     }
 }
 
+/// The cut for which an object was written, if it belongs to a pack.
+pub fn round_of_pack(key: &str) -> Option<CutId> {
+    NameParts::of(key, PACKS).map(|it| it.cut)
+}
+
 impl Pack {
     pub(crate) fn key(&self, part: i32) -> String {
         format!("{PACKS}/{}-{}.{part}", self.cut, self.id)

@@ -62,6 +62,19 @@ pub enum Fault {
         "{0} is not empty: a restore needs empty data directories, so choose others, or move its content away while no node uses it"
     )]
     NotEmpty(PathBuf),
+    #[error("another restore is running in {0}")]
+    Locked(PathBuf),
+    #[error("the store lists no backup any more; if it is a directory, it may not be mounted")]
+    StoreIsEmpty,
+    #[error("the restore cannot be recorded in the store, which it must be able to write to: {0}")]
+    Unrecorded(Box<Self>),
+    #[error(
+        "a restore on node {0} has claimed this backup, and a cluster needs only one. Add --join to \
+         load the replicas of this node for it, or --replace if it was given up"
+    )]
+    OtherRestore(NodeId),
+    #[error("the record of this restore has vanished from the store: repeat the command")]
+    JobIsGone,
     #[error("{0} cannot be written: {1}")]
     Disk(PathBuf, std::io::Error),
     #[error(transparent)]
@@ -77,6 +90,11 @@ impl Fault {
     /// cut may be intact.
     pub fn is_loss(&self) -> bool {
         self.lost_object().is_some() || matches!(self, Self::Gap { .. })
+    }
+
+    /// Whether the store has failed, so that the same request can succeed later.
+    pub(crate) fn may_pass(&self) -> bool {
+        matches!(self, Self::Store(_) | Self::StoreIsEmpty) && !self.is_loss()
     }
 
     /// The name of the object that is missing or damaged.

@@ -183,7 +183,7 @@ impl Objects {
         in_time(key, self.0.put_paced(key, content, pace)).await
     }
 
-    pub(crate) async fn create(&self, key: &str, content: Bytes) -> Result<(), Fault> {
+    pub async fn create(&self, key: &str, content: Bytes) -> Result<(), Fault> {
         in_time(key, self.0.create(key, content)).await
     }
 

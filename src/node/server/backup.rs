@@ -52,15 +52,15 @@ fn archive(node: &NodeParts, tiered: &TieredStorage) -> Result<Archive, String> 
 
 /// Refuses to start a broker that joins a restored cluster with the disks of the former one.
 pub(super) async fn check_disks(node: &NodeParts, image: &MetadataImage) -> Result<(), Fault> {
-    let Some(restore) = image.restore_awaiting(node.id) else {
+    if image.restore_awaiting(node.id).is_none() {
         return Ok(());
-    };
+    }
     let config = node.options.startup_config();
     let dirs = Vec::from_iter(config.data_dirs().iter().map(PathBuf::from));
     let used = tasks::spawn_blocking(move || dirs.into_iter().find(|it| has_partitions(it))).await;
     let used =
         used.map_err(|_| Fault::Option("listing the logs crashed, which is a bug".to_owned()))?;
-    claim_disks(config, &restore, used).await.map_err(|why| {
+    claim_disks(config, image, used).await.map_err(|why| {
         Fault::Option(format!(
             "this broker cannot join a cluster that was restored from its backup: {why}. Then start it \
              without another restore"

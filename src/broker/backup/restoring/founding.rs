@@ -1,43 +1,39 @@
-//! Prepares the first controller of a restored cluster. The store changes only after all packs were
-//! read, and the node starts only after the last step, so each failure can be followed by another
-//! attempt.
+//! Prepares the nodes of a restored cluster. The store changes its owner only after all packs were
+//! read, and a node starts only after the last step, so each failure can be followed by another
+//! attempt, which continues the download.
 //!
 //! A *cut* is a snapshot of the cluster in the backup, and *packs* hold its record batches. The
 //! *founding cut* is the chosen cut, written again as the first of a new *generation* of cuts. A
-//! *rehearsal* is a restore that only reads the store.
+//! *job* is the record of a restore, and a *rehearsal* is a restore that only reads the store.
 
-use std::collections::BTreeSet;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::sync::Arc;
 
-use super::loading::Loader;
+use super::directories::Directories;
+use super::download::Damage;
+use super::job::{Job, JobName};
+use super::loading::{LoadSource, Loader};
+use super::patience::Patience;
 use super::plan::Layout;
-use super::reading::{Progress, Selection, with_retries};
+use super::reading::Selection;
+use super::segment_list::unused_segments;
 use crate::archive::Archive;
 use crate::catalog::{Catalog, FOUNDING_EPOCH};
 use crate::cut::{Counters, Cut, CutId, Pack};
-use crate::fault::{Fault, blocking};
-use barnabas_base::{LeaderEpoch, NodeId, TopicId};
+use crate::fault::Fault;
+use barnabas_base::{DirectoryId, LeaderEpoch, NodeId, TopicId};
 use barnabas_config::BrokerConfig;
 use barnabas_config::options::Options;
 use barnabas_log::dirs::LogDirs;
 use barnabas_log::dirs::log_dir::{LockedDir, NodeIdentity};
 use barnabas_log::file_cache::FileLimits;
 use barnabas_metadata::image::MetadataImage;
-use barnabas_metadata::remote_segments::{RemoteLogSegmentIdEntry, RemoteLogSegmentMetadataRecord};
 use barnabas_metadata::restores::{REHEARSAL_LIST_ID, Restore};
-use barnabas_os::disk::{Disk, FileLock};
+use barnabas_os::disk::Disk;
 use barnabas_os::{clock, random};
 use barnabas_quorum::{OFFSET_GAP, found_quorum};
 use barnabas_replica::manager::ReplicaManager;
-use barnabas_tiered_storage::objects::{BACKUP_FOLDER, parse_key};
 use barnabas_tiered_storage::owner::{FencingToken, Owner};
-
-/// A file that each data directory contains during a restore. It prevents the node from starting,
-/// and allows the next attempt to empty the directory.
-pub const UNFINISHED_FILE: &str = "restore-unfinished";
-/// The only entry of a newly created file system, which still counts as empty.
-const LOST_AND_FOUND: &str = "lost+found";
 
 /// A cluster that is about to be restored.
 pub struct Founding {
@@ -46,236 +42,277 @@ pub struct Founding {
     pub cut: Cut,
     pub image: Arc<MetadataImage>,
     pub layout: Layout,
-    is_rehearsal: bool,
+    job: Job,
+}
+
+/// What the operator asks for.
+pub struct Order {
+    pub cut: Cut,
+    pub layout: Layout,
+    /// `None` keeps the former id, or gives a rehearsal a random one.
+    pub cluster_id: Option<String>,
+    /// The controller on which the command runs.
+    pub node: NodeId,
+    pub is_rehearsal: bool,
+}
+
+/// A node that has its directories, and is ready to load them.
+struct NewNode {
+    loader: Loader,
+    directory_id: DirectoryId,
+}
+
+impl Order {
+    /// Whether an interrupted job is the answer to this order, and the store still allows it.
+    pub fn is_met_by(&self, job: &Job, catalog: &Catalog) -> bool {
+        let former_id = Some(&self.cut.cluster_id).filter(|_| !self.is_rehearsal);
+        let cluster_id = self.cluster_id.as_ref().or(former_id);
+        let is_same = job.source() == Some(self.cut.name())
+            && job.node == self.node
+            && job.is_rehearsal == self.is_rehearsal
+            && Layout::of(job) == self.layout
+            && cluster_id.is_none_or(|it| *it == job.cut.cluster_id);
+
+        // The counters of the job are beyond those of the cuts that it has seen, but maybe not
+        // beyond those of a later one.
+        let has_seen_all = catalog
+            .cuts
+            .last()
+            .is_some_and(|last| last.to_string() == job.last_cut || *last == job.cut.name());
+        let is_last = JobName::all_in(catalog).pop() <= Some(job.name());
+        is_same && (self.is_rehearsal || (has_seen_all && is_last))
+    }
 }
 
 impl Founding {
     /// Decides the founding cut and the metadata, without changing anything. `catalog` must list
     /// the whole store.
-    pub async fn plan(
-        archive: &Archive,
-        catalog: &Catalog,
-        mut cut: Cut,
-        layout: Layout,
-        cluster_id: String,
-        is_rehearsal: bool,
-    ) -> Result<Self, Fault> {
+    pub async fn plan(archive: &Archive, catalog: &Catalog, order: Order) -> Result<Self, Fault> {
+        let mut cut = order.cut;
+        let source = cut.name();
+        let last = catalog.cuts.last().copied().unwrap_or(source);
+        let generation = last.id.generation + 1;
+        let earlier = JobName::all_in(catalog).pop();
+        let attempt = earlier
+            .filter(|it| it.generation == generation)
+            .map_or(0, |it| it.attempt + 1);
+
         // Clients that outlive the restore remember leader epochs and producer ids, also from after
         // the chosen cut. The new counters therefore start from those of the newest cut, and jump
         // far enough to pass anything that was used after it. Each later generation whose cuts are
         // unreadable has made such a jump too.
         let newest = archive.read_newest(catalog).await?.unwrap_or_default();
-        let last = catalog.cuts.last().map_or(cut.id, |it| it.id);
-        let jumps = 1 + last.generation - newest.id.generation;
+        let jumps = generation - newest.id.generation;
+        let epoch_gap = jumps.saturating_mul(LeaderEpoch::REBUILD_GAP);
         cut.counters = Counters {
             metadata_offset: newest.counters.metadata_offset + i64::from(jumps) * OFFSET_GAP,
-            leader_epoch: newest
-                .counters
-                .leader_epoch
-                .saturating_add(jumps.saturating_mul(LeaderEpoch::REBUILD_GAP)),
+            leader_epoch: newest.counters.leader_epoch.saturating_add(epoch_gap),
             producer_id: newest.counters.producer_id + i64::from(jumps) * OFFSET_GAP,
         };
         cut.writer = newest.writer;
         cut.base = Pack::default();
-        cut.cluster_id = cluster_id;
-        cut.list_id = REHEARSAL_LIST_ID;
-        if !is_rehearsal {
+        if order.is_rehearsal {
+            cut.cluster_id = random::random_uuid().to_string();
+            cut.list_id = REHEARSAL_LIST_ID;
+        } else {
             cut.id = CutId {
-                generation: last.generation + 1,
+                generation,
                 epoch: FOUNDING_EPOCH,
-                number: last.number.max(cut.id.number) + 1,
+                number: last.id.number.max(cut.id.number) + 1,
             };
             cut.list_id = TopicId(random::random_uuid());
             cut.mark_offset = 0;
             cut.mark_id = cut.list_id.0;
             cut.unused_segments = unused_segments(&cut, catalog);
         }
+        if let Some(id) = order.cluster_id {
+            cut.cluster_id = id;
+        }
+        Self::of(Job {
+            id: random::random_uuid(),
+            attempt,
+            node: order.node,
+            begun_ms: clock::wall_ms(),
+            source: source.to_string(),
+            last_cut: last.to_string(),
+            cut,
+            voters: order.layout.voters,
+            brokers: order.layout.brokers,
+            default_replicas: order.layout.default_replicas.try_into().unwrap_or(1),
+            is_rehearsal: order.is_rehearsal,
+        })
+    }
+
+    /// The cluster that a job describes.
+    pub fn of(job: Job) -> Result<Self, Fault> {
+        let cut = job.cut.clone();
         let restore = Restore {
             cut: cut.name().to_string(),
             epoch: LeaderEpoch(cut.counters.leader_epoch),
             metadata_offset: cut.counters.metadata_offset,
-            is_rehearsal,
+            is_rehearsal: job.is_rehearsal,
             outage_ms: cut.time_ms.saturating_sub(cut.remaining_pause_ms)..i64::MAX,
         };
-        let image = Arc::new(layout.image(&cut, &restore, clock::wall_ms())?);
+        let layout = Layout::of(&job);
+        let image = Arc::new(layout.image(&cut, &restore, job.begun_ms)?);
         Ok(Self {
             cut,
             image,
             layout,
-            is_rehearsal,
+            job,
         })
     }
 
-    /// Fills the data directories of this node, and then transfers the store to the new cluster.
-    /// Parts of this block on disk I/O.
+    /// Records the job, fills the data directories of the first controller, and then transfers the
+    /// store to the new cluster. Parts of this block on disk I/O.
     pub async fn execute(
         &self,
-        archive: &Archive,
-        config: BrokerConfig,
-        progress: Progress<'_>,
-    ) -> Result<(), Fault> {
-        let cut = &self.cut;
-        let dirs = check_directories(&config)?;
-        let _locks: Vec<_> = dirs
-            .iter()
-            .map(|dir| claim(dir).map_err(|why| Fault::Disk(dir.clone(), why)))
-            .collect::<Result<_, _>>()?;
-        let identity = NodeIdentity {
-            cluster_id: cut.cluster_id.clone(),
-            node_id: config.node_id,
-        };
-        let locked = LockedDir::lock(Disk, &dirs[0], &identity)?;
-        let directory_id = locked.id();
-        locked.hand_over();
-        if config.roles.broker {
-            self.load_replicas(archive, config, &identity, progress)
-                .await?;
-        } else {
-            // A controller has no replicas to load. It reads all packs anyway, so that damage is
-            // found before the store changes its owner.
-            let (nowhere, _) = tokio::sync::mpsc::channel(1);
-            Selection::new(cut, None)
-                .read(archive, nowhere, progress)
-                .await?;
+        config: &BrokerConfig,
+        source: LoadSource<'_>,
+    ) -> Result<Damage, Fault> {
+        let LoadSource {
+            archive, patience, ..
+        } = source;
+        let job = &self.job;
+        let dirs = Directories::claim(config)?;
+        if !job.is_rehearsal
+            && let Err(fault) = job.record(archive).await
+        {
+            dirs.release_if_unused();
+            return Err(fault);
         }
+        let node = self.prepare_node(config, &dirs)?;
+
+        // This reads the batches of all partitions, also those without a replica here, because
+        // damage must be found before the cluster exists.
+        let all = Selection::new(&self.cut, None);
+        let damage = match node.load(&all, source).await {
+            Err(fault) if !job.is_rehearsal => {
+                job.withdraw(archive).await;
+                return Err(fault);
+            }
+            damage => damage?,
+        };
         found_quorum(
             Disk,
-            &dirs[0],
-            directory_id,
+            dirs.of_metadata(),
+            node.directory_id,
             &self.image,
-            cut.counters.metadata_offset,
+            self.cut.counters.metadata_offset,
             &self.layout.voters,
         )?;
-        if !self.is_rehearsal {
-            let mark = FencingToken {
-                topic_id: cut.list_id,
-                offset: cut.mark_offset,
-                id: cut.mark_id,
-                written_ms: clock::wall_ms(),
-            };
-            // The owner changes first, which ends the cuts and deletions of the former cluster. The
-            // founding cut follows; brokers load their replicas from it.
-            with_retries(|| async {
-                Ok(Owner::hand_over(&archive.objects, &cut.cluster_id, cut.store_id, mark).await?)
-            })
-            .await?;
-            with_retries(|| archive.write_cut(cut)).await?;
-            // Until the transfer, the former cluster could still delete the chosen cut as expired.
-            // So the packs are checked once more before the node is allowed to start.
-            let catalog = with_retries(|| archive.list(BACKUP_FOLDER)).await?;
-            Selection::new(cut, None).check_packs(&catalog)?;
+        if !job.is_rehearsal {
+            let taken = self.take_store(archive, patience, &damage).await;
+            // An object has vanished after it was loaded. The other replicas will lack its records,
+            // so the next attempt must not keep them here.
+            if taken.as_ref().is_err_and(Fault::is_loss) {
+                node.loader.checkpoint.remove().await?;
+            }
+            taken?;
         }
-        for dir in dirs {
-            let removed = Disk
-                .remove_file(&dir.join(UNFINISHED_FILE))
-                .and_then(|()| Disk.sync_dir(&dir));
-            removed.map_err(|why| Fault::Disk(dir, why))?;
-        }
-        Ok(())
+        node.loader.checkpoint.remove().await?;
+        dirs.release()?;
+        Ok(damage)
     }
 
-    /// Loads the replicas of this node. It also reads the batches of all other partitions, because
-    /// damage must be found before the cluster exists.
-    async fn load_replicas(
+    /// Loads the replicas of a further broker while the first controller loads its own. The broker
+    /// would otherwise do that when it starts.
+    pub async fn join(&self, config: &BrokerConfig, source: LoadSource<'_>) -> Result<(), Fault> {
+        let dirs = Directories::claim(config)?;
+        let node = self.prepare_node(config, &dirs)?;
+        let own = node.loader.own_logs(Selection::new(&self.cut, None));
+        match node.load(&own, source).await {
+            // Only the first controller decides what is left out. The broker learns that when it
+            // starts, and then continues at its checkpoint.
+            Err(fault) if fault.is_loss() => dirs.release().and(Err(fault)),
+            Err(fault) => Err(fault),
+            Ok(_) => {
+                node.loader.checkpoint.remove().await?;
+                dirs.release()
+            }
+        }
+    }
+
+    /// Formats the directories, or opens them as an earlier attempt at this job has left them.
+    fn prepare_node(&self, config: &BrokerConfig, dirs: &Directories) -> Result<NewNode, Fault> {
+        dirs.dedicate_to(&self.job)?;
+        let identity = NodeIdentity {
+            cluster_id: self.cut.cluster_id.clone(),
+            node_id: config.node_id,
+        };
+        let locked = LockedDir::lock(Disk, dirs.of_metadata(), &identity)?;
+        let directory_id = locked.id();
+        locked.hand_over();
+        let mut replicas = None;
+        if config.roles.broker {
+            let paths = Vec::from_iter(config.data_dirs().iter().map(PathBuf::from));
+            let limits = FileLimits::of_process();
+            let (dirs, mut failed) = LogDirs::open(Disk, &paths, &identity, limits);
+            failed.pop().map_or(Ok(()), |it| Err(it.fault))?;
+            let options = Arc::new(Options::new(config.clone()));
+            let manager = Arc::new(ReplicaManager::new(NodeId(config.node_id), options, dirs));
+            manager.load_logs(&self.image, &|_| false);
+            replicas = Some(manager);
+        }
+        Ok(NewNode {
+            loader: Loader::new(replicas.as_ref(), &self.image, config)?,
+            directory_id,
+        })
+    }
+
+    /// Makes the new cluster the owner of the store, and writes the founding cut.
+    async fn take_store(
         &self,
         archive: &Archive,
-        config: BrokerConfig,
-        identity: &NodeIdentity,
-        progress: Progress<'_>,
+        patience: Patience<'_>,
+        damage: &Damage,
     ) -> Result<(), Fault> {
-        let paths = Vec::from_iter(config.data_dirs().iter().map(PathBuf::from));
-        let (dirs, mut failed) = LogDirs::open(Disk, &paths, identity, FileLimits::of_process());
-        failed.pop().map_or(Ok(()), |it| Err(it.fault))?;
-        let node = NodeId(identity.node_id);
-        let options = Arc::new(Options::new(config));
-        let replicas = Arc::new(ReplicaManager::new(node, options.clone(), dirs));
-        replicas.load_logs(&self.image, &|_| false);
-        let loader = Loader::new(&replicas, &self.image, options.startup_config())?;
-        loader
-            .load(archive, &Selection::new(&self.cut, None), progress)
-            .await?;
-        blocking(move || {
+        let cut = &Cut {
+            lost_objects: damage.objects.clone(),
+            ..self.cut.clone()
+        };
+        let mark = FencingToken {
+            topic_id: cut.list_id,
+            offset: cut.mark_offset,
+            id: cut.mark_id,
+            written_ms: clock::wall_ms(),
+        };
+        // The owner changes first, which ends the cuts and deletions of the former cluster. The
+        // founding cut follows; brokers load their replicas from it. Each attempt begins with the
+        // check, since another restore may have replaced this one while the store was away.
+        let take = || async {
+            self.job.check_is_last(archive, patience).await?;
+            Owner::hand_over(&archive.objects, &cut.cluster_id, cut.store_id, mark).await?;
+            archive.write_cut(cut).await
+        };
+        patience.retry(take).await?;
+
+        // A former cluster of an earlier release ignores the job, and could have deleted the chosen
+        // cut as expired. So the packs are checked once more before the node is allowed to start.
+        let left_out = cut.packs_of_lost_objects();
+        let check_packs = || async {
+            let catalog = archive.list_all().await?;
+            let packs = Selection::new(cut, None).packs();
+            let mut loaded = packs.iter().filter(|it| !left_out.contains(&it.pack.id));
+            loaded.try_for_each(|it| catalog.check(&it.pack))
+        };
+        patience.read(archive, check_packs).await?;
+        self.job.check_is_last(archive, patience).await
+    }
+}
+
+impl NewNode {
+    async fn load(
+        &self,
+        selection: &Selection<'_>,
+        source: LoadSource<'_>,
+    ) -> Result<Damage, Fault> {
+        let loaded = self.loader.load(selection, source).await;
+        // Closed logs need no recovery, whether the node starts next or the command is repeated.
+        let close = |replicas: &ReplicaManager| {
             replicas.close_logs(-1);
             Ok(())
-        })
-        .await
+        };
+        self.loader.on_replicas(close).await.and(loaded)
     }
-}
-
-/// The remote segments in the store that the cut does not name. Other cuts may need them, so the
-/// restored cluster deletes them only when the cuts of its predecessor have expired.
-fn unused_segments(cut: &Cut, catalog: &Catalog) -> Vec<RemoteLogSegmentMetadataRecord> {
-    let mut seen = BTreeSet::from_iter(
-        cut.logs
-            .iter()
-            .flat_map(|it| &it.remote)
-            .map(|it| it.remote_log_segment_id.id),
-    );
-    let unused = catalog
-        .sizes
-        .keys()
-        .filter_map(|it| parse_key(it))
-        .filter(|it| seen.insert(it.id));
-    let records = unused.map(|it| RemoteLogSegmentMetadataRecord {
-        remote_log_segment_id: RemoteLogSegmentIdEntry {
-            topic_id_partition: it.partition,
-            id: it.id,
-        },
-        start_offset: it.start,
-        end_offset: it.start,
-        event_timestamp_ms: clock::wall_ms(),
-        ..Default::default()
-    });
-    records.collect()
-}
-
-/// Returns the data directories, that of the metadata first. Fails if one has anything but the
-/// remains of a restore.
-pub fn check_directories(config: &BrokerConfig) -> Result<Vec<PathBuf>, Fault> {
-    let of_logs = config
-        .data_dirs()
-        .into_iter()
-        .filter(|_| config.roles.broker);
-    let mut dirs = Vec::from_iter(
-        config
-            .metadata_dir()
-            .into_iter()
-            .chain(of_logs)
-            .map(|it| Disk.absolute(it.as_ref())),
-    );
-    let mut seen = BTreeSet::new();
-    dirs.retain(|it| seen.insert(it.clone()));
-    for dir in dirs
-        .iter()
-        .filter(|it| Disk.exists(it) && !Disk.exists(&it.join(UNFINISHED_FILE)))
-    {
-        let entries = Disk
-            .list(dir)
-            .map_err(|why| Fault::Disk(dir.clone(), why))?;
-        if entries.iter().any(|it| it.name != LOST_AND_FOUND) {
-            return Err(Fault::NotEmpty(dir.clone()));
-        }
-    }
-    Ok(dirs)
-}
-
-/// Marks a directory, and removes what an earlier attempt has left. The lock keeps a second command
-/// out.
-fn claim(dir: &Path) -> std::io::Result<FileLock> {
-    Disk.create_dir_all(dir)?;
-    let lock = Disk.lock(&dir.join(UNFINISHED_FILE))?;
-    Disk.sync_dir(dir)?;
-    for entry in Disk
-        .list(dir)?
-        .iter()
-        .filter(|it| it.name != UNFINISHED_FILE && it.name != LOST_AND_FOUND)
-    {
-        let path = dir.join(&entry.name);
-        if entry.is_dir {
-            Disk.remove_dir_all(&path)?
-        } else {
-            Disk.remove_file(&path)?
-        }
-    }
-    Ok(lock)
 }

@@ -7,6 +7,7 @@
 //! A *cut* is a snapshot of the cluster in the backup. The *copy* of a log is its saved batches.
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -16,18 +17,21 @@ use futures_util::future::BoxFuture;
 use parking_lot::Mutex;
 use tokio::sync::mpsc;
 
-use super::reading::{Batches, Progress, Selection, with_retries};
+use super::checkpoint::{Checkpoint, CheckpointFile, NO_REPLICA};
+use super::download::{Damage, Part, Piece, Tolerance};
+use super::patience::Patience;
+use super::reading::{Progress, Selection, bytes_below};
+use super::segment_list::batches_of_list;
 use crate::archive::Archive;
 use crate::catalog::CutName;
-use crate::cut::{Cut, PartitionKey, SavedLog};
+use crate::cut::{PartitionKey, SavedLog};
 use crate::fault::{Fault, blocking};
-use barnabas_base::logging::info;
+use barnabas_base::logging::{info, warn};
 use barnabas_base::{LeaderEpoch, NodeId};
 use barnabas_config::BrokerConfig;
 use barnabas_log::remote_part::History;
 use barnabas_metadata::image::MetadataImage;
 use barnabas_metadata::names::REMOTE_LOG_METADATA_TOPIC;
-use barnabas_metadata::remote_segments::{DELETE_STARTED, ListRecord, Origin, list_partition_of};
 use barnabas_metadata::restores::Restore;
 use barnabas_os::disk::Disk;
 use barnabas_os::{clock, tasks};
@@ -35,17 +39,18 @@ use barnabas_protocol::records::build::BatchBuilder;
 use barnabas_protocol::records::control::ControlRecord;
 use barnabas_replica::manager::ReplicaManager;
 use barnabas_replica::partition::Partition;
-use barnabas_tiered_storage::list::state::RemoteSegment;
-use barnabas_tiered_storage::owner::{TOKEN_PARTITION, token_record};
 
 const LOGGER: &str = "barnabas::backup";
 
-/// A file in the metadata directory. It contains the leader epoch that identifies a restore, and
-/// then `loading` or `loaded`.
+/// A file in the metadata directory. It contains the leader epoch of a restore, `loading` or
+/// `loaded`, and the id of the restore, which a file of version 0.6.0 lacks.
 const STATE_FILE: &str = "restore-state";
 const LOADING: &str = "loading";
 const LOADED: &str = "loaded";
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(5);
+const WARNING_INTERVAL: Duration = Duration::from_secs(60);
+/// A checkpoint is written after this many bytes, or after a hundredth of the download.
+const CHECKPOINT_BYTES_MAX: i64 = 256 << 20;
 /// The number of logs that are written concurrently. Each syncs a few files, and a disk can do many
 /// syncs at once.
 const THREADS: usize = 8;
@@ -57,10 +62,10 @@ const THREADS: usize = 8;
 /// This must run before the logs are opened, which would truncate them or set them aside.
 pub async fn claim_disks(
     config: &BrokerConfig,
-    restore: &Restore,
+    image: &MetadataImage,
     used_dir: Option<PathBuf>,
 ) -> Result<(), Fault> {
-    let state = StateFile::new(config, restore);
+    let state = StateFile::new(config, image)?;
     match (state.read().await?, used_dir) {
         (Some(_), _) => Ok(()),
         (None, Some(dir)) => Err(Fault::NotEmpty(dir)),
@@ -76,59 +81,97 @@ pub fn load_at_start<'a>(
     config: &'a BrokerConfig,
 ) -> BoxFuture<'a, Result<(), Fault>> {
     Box::pin(async move {
-        let loader = Loader::new(replicas, image, config)?;
+        let warned = Mutex::new(None);
+        let warn_of = |fault: &Fault| {
+            if is_due(&warned, WARNING_INTERVAL) {
+                warn!("waiting for the store, to load the replicas of this broker: {fault}");
+            }
+        };
+        let logged = Mutex::new(None);
+        let progress = |bytes, total_bytes| {
+            if is_due(&logged, PROGRESS_INTERVAL) || bytes == total_bytes {
+                info!(
+                    bytes,
+                    total_bytes, "loading the replicas of this broker from the backup"
+                );
+            }
+        };
+        let patience = Patience::Unlimited(&warn_of);
+        let loader = Loader::new(Some(replicas), image, config)?;
         let name = CutName::parse(&loader.restore.cut).ok_or(Fault::Malformed)?;
-        let cut = with_retries(|| archive.read_cut(name)).await?;
-        let mut selection = Selection::new(&cut, None);
-        selection
-            .logs
-            .retain(|it| loader.partitions.contains_key(&it.partition.key()));
+        let cut = patience.read(archive, || archive.read_cut(name)).await?;
+        let selection = loader.own_logs(Selection::new(&cut, None));
         if loader.is_loaded(&selection).await? {
             return Ok(());
         }
-        let logged = Mutex::new(None);
-        let progress = |bytes, total_bytes| log_progress(&mut logged.lock(), bytes, total_bytes);
-        loader.load(archive, &selection, &progress).await
+        let source = LoadSource {
+            archive,
+            tolerance: Tolerance {
+                known: cut.lost_objects.iter().cloned().collect(),
+                accepts_more: false,
+            },
+            patience,
+            progress: &progress,
+        };
+        loader.load(&selection, source).await?;
+        loader.checkpoint.remove().await
     })
 }
 
-/// Logs the progress of a load at intervals, and at its end. `logged` is the time of the last line.
-fn log_progress(logged: &mut Option<Instant>, bytes: i64, total_bytes: i64) {
-    if bytes == total_bytes || logged.is_none_or(|at| clock::now() >= at + PROGRESS_INTERVAL) {
-        *logged = Some(clock::now());
-        info!(
-            bytes,
-            total_bytes, "loading the replicas of this broker from the backup"
-        );
+/// Whether an interval has passed since this function last returned `true` for `last`.
+fn is_due(last: &Mutex<Option<Instant>>, interval: Duration) -> bool {
+    let mut last = last.lock();
+    let is_due = last.is_none_or(|at| clock::now() >= at + interval);
+    if is_due {
+        *last = Some(clock::now());
     }
+    is_due
+}
+
+/// Where a load gets its records, and how it deals with trouble.
+pub struct LoadSource<'a> {
+    pub archive: &'a Archive,
+    pub tolerance: Tolerance,
+    pub patience: Patience<'a>,
+    pub progress: Progress<'a>,
 }
 
 /// How far this broker has come with one restore.
 struct StateFile {
     path: PathBuf,
-    prefix: String,
+    epoch: String,
+    /// The topic id of `__remote_log_metadata`, which each restore chooses anew. Two attempts from
+    /// different cuts can have the same leader epoch, and a broker may have loaded its replicas for
+    /// one that was given up.
+    restore_id: String,
 }
 
 impl StateFile {
-    fn new(config: &BrokerConfig, restore: &Restore) -> Self {
-        Self {
+    fn new(config: &BrokerConfig, image: &MetadataImage) -> Result<Self, Fault> {
+        let restore = image.restore().ok_or(Fault::Malformed)?;
+        let list_id = image.topics.topic_id(REMOTE_LOG_METADATA_TOPIC);
+        Ok(Self {
             path: PathBuf::from(config.metadata_dir().unwrap_or_default()).join(STATE_FILE),
-            prefix: format!("{} ", restore.epoch.0),
-        }
+            epoch: restore.epoch.0.to_string(),
+            restore_id: list_id.unwrap_or_default().0.to_string(),
+        })
     }
 
+    /// The stage, if the file is about this restore.
     async fn read(&self) -> Result<Option<String>, Fault> {
         let path = self.path.clone();
         let bytes = blocking(move || Ok(Disk.read(&path).unwrap_or_default())).await?;
-        Ok(String::from_utf8_lossy(&bytes)
-            .trim()
-            .strip_prefix(&self.prefix)
-            .map(str::to_owned))
+        let text = String::from_utf8_lossy(&bytes);
+        let mut words = text.split_whitespace();
+        let has_epoch = words.next() == Some(&self.epoch);
+        let stage = words.next().map(str::to_owned);
+        let has_id = words.next().is_none_or(|it| it == self.restore_id);
+        Ok(stage.filter(|_| has_epoch && has_id))
     }
 
     async fn write(&self, stage: &str) -> Result<(), Fault> {
         let path = self.path.clone();
-        let text = format!("{}{stage}\n", self.prefix);
+        let text = format!("{} {stage} {}\n", self.epoch, self.restore_id);
         blocking(move || {
             Disk.write_atomically(&path, text.as_bytes())
                 .map_err(|why| Fault::Disk(path, why))
@@ -139,41 +182,56 @@ impl StateFile {
 
 /// Writes the records of a cut into those replicas of one broker that await a restore.
 pub(super) struct Loader {
-    replicas: Arc<ReplicaManager>,
+    /// `None` on a node that is only a controller.
+    replicas: Option<Arc<ReplicaManager>>,
     image: Arc<MetadataImage>,
     restore: Restore,
     partitions: BTreeMap<PartitionKey, Arc<Partition>>,
     state: StateFile,
+    pub(super) checkpoint: CheckpointFile,
+}
+
+/// What is appended to a log next.
+enum Addition {
+    Batches(Bytes),
+    /// The backup has lost the records at these offsets.
+    Loss {
+        offsets: Range<i64>,
+        time_ms: i64,
+    },
 }
 
 impl Loader {
     pub(super) fn new(
-        replicas: &Arc<ReplicaManager>,
+        replicas: Option<&Arc<ReplicaManager>>,
         image: &Arc<MetadataImage>,
         config: &BrokerConfig,
     ) -> Result<Self, Fault> {
         let restore = image.restore().ok_or(Fault::Malformed)?;
         let mut partitions = BTreeMap::new();
-        for assigned in image
-            .partitions_on_broker(NodeId(config.node_id))
-            .filter(|it| restore.awaits_leader(it.registration))
-        {
-            let topic = assigned.topic;
-            let index = assigned.index;
-
-            partitions.insert(
-                (topic.id, index),
-                replicas.hosted_partition(topic.id, index)?,
-            );
+        if let Some(replicas) = replicas {
+            let assigned = image.partitions_on_broker(NodeId(config.node_id));
+            for it in assigned.filter(|it| restore.awaits_leader(it.registration)) {
+                let partition = replicas.hosted_partition(it.topic.id, it.index)?;
+                partitions.insert((it.topic.id, it.index), partition);
+            }
         }
-        let state = StateFile::new(config, &restore);
+        let metadata_dir = config.metadata_dir().unwrap_or_default();
         Ok(Self {
-            replicas: replicas.clone(),
+            replicas: replicas.cloned(),
             image: image.clone(),
+            state: StateFile::new(config, image)?,
+            checkpoint: CheckpointFile::in_dir(metadata_dir.as_ref()),
             restore,
             partitions,
-            state,
         })
+    }
+
+    /// The part of a selection that this broker has replicas of.
+    pub(super) fn own_logs<'a>(&self, mut selection: Selection<'a>) -> Selection<'a> {
+        let is_own = |it: &&SavedLog| self.partitions.contains_key(&it.partition.key());
+        selection.logs.retain(is_own);
+        selection
     }
 
     /// Whether an earlier process has finished the load, and each log still reaches its saved end.
@@ -184,51 +242,125 @@ impl Loader {
             && selection.logs.iter().all(is_whole))
     }
 
-    /// Empties the replicas, appends their saved batches, aborts open transactions and syncs.
+    /// Appends the saved batches to the replicas, aborts open transactions and syncs. It continues
+    /// at the checkpoint of an earlier attempt, and leaves one behind. Selected logs that have no
+    /// replica here are only checked.
     pub(super) async fn load(
         &self,
-        archive: &Archive,
         selection: &Selection<'_>,
-        progress: Progress<'_>,
-    ) -> Result<(), Fault> {
-        // The state becomes `loaded` only after all logs are synced. After a crash before that, the
-        // next start empties the logs and loads them again.
+        source: LoadSource<'_>,
+    ) -> Result<Damage, Fault> {
+        // The state becomes `loaded` only after all logs are synced.
         self.state.write(LOADING).await?;
-        let replicas = self.replicas.clone();
-        let _ = tasks::spawn_blocking(move || replicas.dirs().sync_new_logs()).await;
-        let logs = BTreeMap::from_iter(selection.logs.iter().map(|it| (it.partition.key(), *it)));
-        let histories = self
-            .partitions
-            .keys()
-            .map(|key| (*key, history_of(logs.get(key).copied())))
-            .collect();
+        let mut checkpoint = self.prepare(selection, &source.tolerance).await?;
+        let mut download = checkpoint.rest(selection);
+        download.patience = source.patience;
+        download.tolerance = source.tolerance;
+        let lost = checkpoint.damage.objects.iter().cloned();
+        download.tolerance.known.extend(lost);
+
+        let (sender, mut receiver) = mpsc::channel::<Part>(1);
+        let checkpoint_bytes = CHECKPOINT_BYTES_MAX.min(selection.bytes() / 100);
+        let write = async {
+            let mut new_bytes = 0;
+            while let Some(part) = receiver.recv().await {
+                self.append(selection, &part.pieces).await?;
+                checkpoint.add(selection, &part);
+                new_bytes += part.bytes;
+                if new_bytes > checkpoint_bytes {
+                    self.save(&mut checkpoint).await?;
+                    new_bytes = 0;
+                }
+            }
+            Ok(())
+        };
+        // After a failed download, what has arrived is still written, for the next attempt.
+        let read = download.run(source.archive, sender, source.progress);
+        let (read, ()) = tokio::try_join!(async { Ok::<_, Fault>(read.await) }, write)?;
+        self.save(&mut checkpoint).await?;
+        read?;
+        self.finish(selection).await?;
+        self.state.write(LOADED).await?;
+        Ok(checkpoint.damage)
+    }
+
+    /// Finds out where to continue, and empties the logs that have no records of this restore.
+    async fn prepare(
+        &self,
+        selection: &Selection<'_>,
+        tolerance: &Tolerance,
+    ) -> Result<Checkpoint, Fault> {
+        let restore = format!("{} {}", self.restore.cut, self.state.restore_id);
+        let mut checkpoint = Checkpoint::at_start(restore, selection);
+        let earlier = self.checkpoint.read().await;
+        let earlier = earlier.filter(|it| checkpoint.can_follow(it, tolerance));
+        let is_resumed = earlier.is_some();
+        match earlier {
+            Some(earlier) => checkpoint.follow(earlier, selection, &|key| self.log_end(key)),
+            None => self.checkpoint.remove().await?,
+        }
+        let logs = logs_by_key(selection);
+        let mut histories = BTreeMap::new();
+        for key in self.partitions.keys() {
+            let log = logs.get(key).copied();
+            let has_records = log.is_some_and(|it| self.log_end(*key) > it.copy.start);
+            if !is_resumed || !has_records {
+                histories.insert(*key, history_of(log));
+            }
+        }
+        self.on_replicas(|it| {
+            it.dirs().sync_new_logs();
+            Ok(())
+        })
+        .await?;
         self.for_each(histories, |partition, history| {
             Ok(partition.begin_restore(history)?)
         })
         .await?;
+        self.on_replicas(|it| Ok(it.checkpoint_restored_logs()?))
+            .await?;
+        self.save(&mut checkpoint).await?;
+        Ok(checkpoint)
+    }
 
-        let append: fn(&Partition, &Vec<Bytes>) -> _ = |partition, all| {
+    fn log_end(&self, key: PartitionKey) -> i64 {
+        let partition = self.partitions.get(&key);
+        partition.map_or(NO_REPLICA, |it| it.reader().log_end_offset())
+    }
+
+    async fn save(&self, checkpoint: &mut Checkpoint) -> Result<(), Fault> {
+        for log in &mut checkpoint.logs {
+            log.log_end = self.log_end(log.key());
+        }
+        self.checkpoint.write(checkpoint).await
+    }
+
+    async fn append(&self, selection: &Selection<'_>, pieces: &[Piece]) -> Result<(), Fault> {
+        let mut by_log = BTreeMap::<_, Vec<_>>::new();
+        for piece in pieces {
+            let loss = || Addition::Loss {
+                offsets: piece.offsets.clone(),
+                time_ms: selection.cut.time_ms,
+            };
+            let addition = piece.batches.clone().map_or_else(loss, Addition::Batches);
+            let key = selection.logs[piece.log].partition.key();
+            by_log.entry(key).or_default().push(addition);
+        }
+        self.for_each(by_log, |partition, additions| {
+            additions.iter().try_for_each(|it| it.append_to(partition))
+        })
+        .await
+    }
+
+    /// Adds what follows the saved batches, and makes the logs durable.
+    async fn finish(&self, selection: &Selection<'_>) -> Result<(), Fault> {
+        let list = batches_of_list(selection.cut, &self.image, &self.restore);
+        self.for_each(list, |partition, all| {
             all.iter()
                 .try_for_each(|it| Ok(partition.append_restored(it, None)?))
-        };
-        let (sender, mut receiver) = mpsc::channel::<Batches>(1);
-        let write = async {
-            while let Some(batches) = receiver.recv().await {
-                let mut by_log = BTreeMap::<_, Vec<_>>::new();
-                for (at, bytes) in batches {
-                    by_log
-                        .entry(selection.logs[at].partition.key())
-                        .or_default()
-                        .push(bytes);
-                }
-                self.for_each(by_log, append).await?;
-            }
-            Ok(())
-        };
-        tokio::try_join!(selection.read(archive, sender, progress), write)?;
-        self.for_each(self.list_of_segments(selection.cut), append)
-            .await?;
-
+        })
+        .await?;
+        let logs = logs_by_key(selection);
         let ending = |key| Ending {
             end: logs.get(key).map_or(0, |it| it.copy.end),
             last_epoch: logs.get(key).map_or(-1, |it| it.copy.last_epoch),
@@ -245,9 +377,17 @@ impl Loader {
             Ok(partition.finish_restore()?)
         })
         .await?;
+        self.on_replicas(|it| Ok(it.checkpoint_restored_logs()?))
+            .await
+    }
+
+    /// Runs work that waits for a disk, unless this node has no replicas.
+    pub(super) async fn on_replicas(
+        &self,
+        work: fn(&ReplicaManager) -> Result<(), Fault>,
+    ) -> Result<(), Fault> {
         let replicas = self.replicas.clone();
-        blocking(move || Ok(replicas.checkpoint_restored_logs()?)).await?;
-        self.state.write(LOADED).await
+        blocking(move || replicas.as_deref().map_or(Ok(()), work)).await
     }
 
     /// Runs `work` on several threads for each item whose partition this broker loads, and ignores
@@ -277,50 +417,30 @@ impl Loader {
         })
         .await
     }
+}
 
-    /// Builds the content of `__remote_log_metadata`: the marker record by which the store
-    /// identifies its new owner, and the records of the remote segments. Times and ids come from
-    /// the cut, so all replicas build the same bytes.
-    fn list_of_segments(&self, cut: &Cut) -> BTreeMap<PartitionKey, Vec<Bytes>> {
-        let Some(list) = self.image.topics.topic_by_name(REMOTE_LOG_METADATA_TOPIC) else {
-            return BTreeMap::new();
-        };
-        let mut mark = token_record(list.id, list.id.0, NodeId(-1), "");
-        if let ListRecord::Update(it) = &mut mark {
-            it.event_timestamp_ms = cut.time_ms;
-        }
-        let mut records = vec![(TOKEN_PARTITION, mark)];
-        let origin = Origin {
-            store: cut.store_id,
-            metadata_offset: self.restore.metadata_offset,
-        };
-        let used = cut
-            .logs
-            .iter()
-            .flat_map(|it| &it.remote)
-            .map(|it| (it, true));
-        for (record, is_used) in used.chain(cut.unused_segments.iter().map(|it| (it, false))) {
-            let name = &record.remote_log_segment_id.topic_id_partition;
-            for mut record in RemoteSegment::from_record(record)
-                .into_iter()
-                .flat_map(|it| it.adoption(name, origin))
-            {
-                if !is_used && let ListRecord::Update(it) = &mut record {
-                    it.remote_log_segment_state = DELETE_STARTED;
-                }
-                records.push((list_partition_of(name.key(), list.partitions.len()), record));
+impl Addition {
+    /// Appends as much of this as the log lacks. An interrupted attempt may have got further than
+    /// its last checkpoint.
+    fn append_to(&self, partition: &Partition) -> Result<(), Fault> {
+        let log_end = partition.reader().log_end_offset();
+        let batches = match self {
+            Self::Batches(batches) => batches.slice(bytes_below(batches, log_end)..),
+            // The lost records may include the marker that has aborted an open transaction. Without
+            // it, the next commit of that producer would make the aborted records visible.
+            Self::Loss { offsets, time_ms } => {
+                let free = offsets.start.max(log_end)..offsets.end;
+                let epoch = partition.reader().latest_epoch().unwrap_or(LeaderEpoch(-1));
+                abort_markers(partition, free, epoch, *time_ms).into()
             }
-        }
-        let mut all = BTreeMap::<_, Vec<Bytes>>::new();
-        for (index, record) in records {
-            let batches = all.entry((list.id, index)).or_default();
-            let mut batch = BatchBuilder::new((batches.len() as u64).cast_signed())
-                .leader_epoch(self.restore.epoch.0);
-            batch.append(cut.time_ms, None, Some(&record.encode()), &[]);
-            batches.push(built(batch).into());
-        }
-        all
+        };
+        Ok(partition.append_restored(&batches, None)?)
     }
+}
+
+fn logs_by_key<'a>(selection: &Selection<'a>) -> BTreeMap<PartitionKey, &'a SavedLog> {
+    let logs = selection.logs.iter();
+    logs.map(|it| (it.partition.key(), *it)).collect()
 }
 
 /// The state of a log before its first loaded batch. It has no producers, because they must all
@@ -360,27 +480,41 @@ impl Ending {
             bytes =
                 built(BatchBuilder::new(self.end - 1).leader_epoch(self.last_epoch.max(latest)));
         }
-        let mut open = partition.with_log(|log| log.open_transactions_below(i64::MAX));
-        // Every replica appends these markers by itself, so their order must be the same
-        // everywhere.
-        open.sort_by_key(|it| it.producer_id);
-        for (it, offset) in open.into_iter().zip(log_end.max(self.end)..) {
-            let abort = ControlRecord::EndTransaction {
-                committed: false,
-                coordinator_epoch: it.coordinator_epoch.max(0),
-            };
-            let batch = BatchBuilder::new(offset)
-                .leader_epoch(self.epoch.0)
-                .producer(it.producer_id, it.epoch, -1);
-            let mut batch = batch.transactional().control();
-            batch.append(self.time_ms, Some(&abort.key()), Some(&abort.value()), &[]);
-            bytes.extend(built(batch));
-        }
+        let free = log_end.max(self.end)..i64::MAX;
+        bytes.extend(abort_markers(partition, free, self.epoch, self.time_ms));
         bytes
     }
 }
 
-fn built(batch: BatchBuilder) -> Vec<u8> {
+/// A marker that aborts each open transaction of a log, as far as there are free offsets.
+pub(super) fn abort_markers(
+    partition: &Partition,
+    free: Range<i64>,
+    epoch: LeaderEpoch,
+    time_ms: i64,
+) -> Vec<u8> {
+    let mut bytes = Vec::new();
+    let mut open = partition.with_log(|log| log.open_transactions_below(i64::MAX));
+    // Every replica appends these markers by itself, so their order must be the same
+    // everywhere.
+    open.sort_by_key(|it| it.producer_id);
+    for (it, offset) in open.into_iter().zip(free) {
+        let abort = ControlRecord::EndTransaction {
+            committed: false,
+            coordinator_epoch: it.coordinator_epoch.max(0),
+        };
+        let batch =
+            BatchBuilder::new(offset)
+                .leader_epoch(epoch.0)
+                .producer(it.producer_id, it.epoch, -1);
+        let mut batch = batch.transactional().control();
+        batch.append(time_ms, Some(&abort.key()), Some(&abort.value()), &[]);
+        bytes.extend(built(batch));
+    }
+    bytes
+}
+
+pub(super) fn built(batch: BatchBuilder) -> Vec<u8> {
     batch
         .build()
         .expect("building a batch in memory never fails")

@@ -5,6 +5,7 @@
 
 use std::collections::BTreeSet;
 
+use super::job::Job;
 use crate::cut::{Cut, image_of};
 use crate::fault::Fault;
 use barnabas_base::{DirectoryId, LeaderEpoch, NodeId, PartitionEpoch, ProducerId, TopicId};
@@ -26,6 +27,7 @@ const MACHINE_OPTIONS: [&str; 4] = [
 const INTERNAL_REPLICAS: usize = 3;
 
 /// The nodes of the restored cluster.
+#[derive(PartialEq, Eq)]
 pub struct Layout {
     /// The ids of the controllers, in ascending order.
     pub voters: Vec<NodeId>,
@@ -36,6 +38,14 @@ pub struct Layout {
 }
 
 impl Layout {
+    pub(super) fn of(job: &Job) -> Self {
+        Self {
+            voters: job.voters.clone(),
+            brokers: job.brokers.clone(),
+            default_replicas: job.default_replicas.try_into().unwrap_or(1),
+        }
+    }
+
     /// The brokers that have replicas in an image, in ascending order.
     pub fn brokers_of(image: &MetadataImage) -> Vec<NodeId> {
         let partitions = image.topics.iter().flat_map(|it| it.partitions.values());

@@ -1,31 +1,24 @@
-//! Checks and downloads the records of some logs in a cut. Whole objects are read, several at a
-//! time, so the requests do not grow with the partitions.
+//! Some logs of a cut: which objects they need, and whether those exist.
 //!
 //! A *cut* is a snapshot of the cluster. The *copy* of a log is its saved batches: first in packs
 //! of its own, and then its *tail*, in packs that it shares with other logs.
 
-use std::collections::BTreeMap;
-use std::time::Duration;
-
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
-use futures_util::{StreamExt, stream};
+use futures_util::{FutureExt, TryFutureExt};
 use tokio::sync::mpsc;
 
-use crate::archive::{Archive, Slice};
+use super::download::{Damage, Download, LostRange};
+use crate::archive::Archive;
 use crate::catalog::Catalog;
 use crate::cut::{Cut, Pack, SavedLog};
 use crate::fault::Fault;
-use crate::key;
-use barnabas_os::clock;
 use barnabas_protocol::records::any_batch::AnyBatches;
 use barnabas_tiered_storage::list::state::RemoteSegment;
 use barnabas_tiered_storage::objects::{self, INDEXES, LOG};
 
-const DOWNLOADS: usize = 8;
-/// The delays before the retries of a request to the store. One failure must not undo hours of a
-/// restore.
-const RETRY_SECONDS: [u64; 5] = [1, 2, 4, 8, 16];
+/// The most objects that are downloaded at once.
+pub(super) const DOWNLOADS: usize = 8;
 
 /// The next batches of some logs, each with the index of its log in [`Selection::logs`].
 pub type Batches = Vec<(usize, Bytes)>;
@@ -40,10 +33,17 @@ pub struct Selection<'a> {
 }
 
 /// A pack that has batches of the selected logs.
-struct NeededPack {
-    pack: Pack,
-    /// The index of the log that owns it; `None` for a shared pack.
-    log: Option<usize>,
+pub(super) struct NeededPack {
+    pub(super) pack: Pack,
+    /// `None` for a shared pack.
+    pub(super) owner: Option<Owner>,
+}
+
+/// The index of the log that owns a pack, and the offset after its batches in it.
+#[derive(Clone, Copy)]
+pub(super) struct Owner {
+    pub(super) log: usize,
+    pub(super) end: i64,
 }
 
 impl<'a> Selection<'a> {
@@ -60,19 +60,22 @@ impl<'a> Selection<'a> {
     }
 
     /// The packs to read, in an order in which each log gets its batches by ascending offset.
-    fn packs(&self) -> Vec<NeededPack> {
+    pub(super) fn packs(&self) -> Vec<NeededPack> {
         let mut packs = Vec::new();
         for (at, log) in self.logs.iter().enumerate() {
             let own = log.copy.own.iter();
             packs.extend(own.map(|it| NeededPack {
                 pack: it.pack,
-                log: Some(at),
+                owner: Some(Owner {
+                    log: at,
+                    end: it.end,
+                }),
             }));
         }
         let shared = self
             .cut
             .shared_packs_of(self.logs.iter().map(|it| &it.copy));
-        packs.extend(shared.iter().map(|&pack| NeededPack { pack, log: None }));
+        packs.extend(shared.iter().map(|&pack| NeededPack { pack, owner: None }));
         packs
     }
 
@@ -93,19 +96,28 @@ impl<'a> Selection<'a> {
         for log in &self.logs {
             log.check_remote_part()?;
             for segment in log.segments() {
-                let [records, indexes] =
-                    [LOG, INDEXES].map(|it| objects::key(&log.partition, &segment, it));
-                match catalog.sizes.get(&records) {
-                    None => return Err(Fault::Missing(records)),
-                    Some(size) if *size != segment.size => return Err(Fault::Damaged(records)),
-                    Some(_) if !catalog.sizes.contains_key(&indexes) => {
-                        return Err(Fault::Missing(indexes));
-                    }
-                    Some(_) => {}
-                }
+                log.check_segment(&segment, catalog)?;
             }
         }
         Ok(())
+    }
+
+    /// The remote segments that fail that check.
+    pub fn lost_segments(&self, catalog: &Catalog) -> Damage {
+        let mut damage = Damage::default();
+        for log in &self.logs {
+            for segment in log.segments() {
+                if let Err(fault) = log.check_segment(&segment, catalog) {
+                    damage.objects.extend(fault.lost_object().map(Into::into));
+                    damage.ranges.push(LostRange {
+                        partition: log.name(),
+                        start: segment.offsets.start.max(log.log_start),
+                        end: segment.offsets.end.min(log.copy.start),
+                    });
+                }
+            }
+        }
+        damage
     }
 
     /// Downloads the copies and sends their batches to `out`. Fails if any offsets of a copy are
@@ -116,58 +128,8 @@ impl<'a> Selection<'a> {
         out: mpsc::Sender<Batches>,
         progress: Progress<'a>,
     ) -> BoxFuture<'a, Result<(), Fault>> {
-        let keys = self
-            .packs()
-            .into_iter()
-            .flat_map(|NeededPack { pack, log }| pack.keys().map(move |it| (it, log)));
-        let download = move |(key, log): (String, _)| async move {
-            (with_retries(|| archive.read(key.clone())).await, log)
-        };
-        let mut objects = stream::iter(keys).map(download).buffered(DOWNLOADS).boxed();
-        let tails = BTreeMap::from_iter(
-            self.logs
-                .iter()
-                .enumerate()
-                .map(|(at, it)| (it.copy.tail.id, at)),
-        );
-        // For each log, the offset up to which its batches have been read.
-        let mut ends = Vec::from_iter(self.logs.iter().map(|it| it.copy.start));
-        let gap = |at: usize, offset| {
-            Err(Fault::Gap {
-                partition: self.logs[at].name(),
-                offset,
-            })
-        };
-        Box::pin(async move {
-            let mut done = 0;
-            let total = self.bytes();
-            while let Some((object, owner)) = objects.next().await {
-                let mut object = object?;
-                let mut batches = Batches::new();
-                done += ((object.len() + key::OVERHEAD) as u64).cast_signed();
-                while let Some(slice) = Slice::take(&mut object) {
-                    // A shared pack also has slices of other logs and of tails that were replaced
-                    // since, and any pack can have slices below the present start of its log. All
-                    // those are skipped.
-                    let at = owner.or_else(|| tails.get(&slice.tail).copied());
-                    let Some(at) = at.filter(|at| slice.offsets.end > ends[*at]) else {
-                        continue;
-                    };
-                    if slice.offsets.start > ends[at] {
-                        return gap(at, ends[at]);
-                    }
-                    batches.push((
-                        at,
-                        slice.batches.slice(bytes_below(&slice.batches, ends[at])..),
-                    ));
-                    ends[at] = slice.offsets.end;
-                }
-                let _ = out.send(batches).await;
-                progress(done, total);
-            }
-            let short = (0..ends.len()).find(|at| ends[*at] != self.logs[*at].copy.end);
-            short.map_or(Ok(()), |at| gap(at, ends[at]))
-        })
+        let download = Download::of(self).run(archive, out, progress);
+        download.map_ok(drop).boxed()
     }
 
     /// Downloads the remote segments, which precede the copies, and sends their batches to `out`.
@@ -177,32 +139,8 @@ impl<'a> Selection<'a> {
         out: mpsc::Sender<Batches>,
         progress: Progress<'_>,
     ) -> Result<(), Fault> {
-        let mut done = 0;
-        let total = self.segment_bytes();
-        for (at, log) in self.logs.iter().enumerate() {
-            let mut offset = log.log_start;
-            let epochs = log.epochs();
-            for segment in log.segments() {
-                // After an unclean election, a segment may go on with records that the log has
-                // replaced.
-                let end = segment
-                    .agreed_end(&epochs)
-                    .unwrap_or(offset)
-                    .min(log.copy.start);
-                let mut chunks = archive
-                    .objects
-                    .chunks(&log.partition, &segment)
-                    .await?
-                    .buffered(DOWNLOADS);
-                while let Some(chunk) = chunks.next().await.transpose()? {
-                    let wanted = bytes_below(&chunk, offset)..bytes_below(&chunk, end.max(offset));
-                    let _ = out.send(vec![(at, chunk.slice(wanted))]).await;
-                    done += (chunk.len() as u64).cast_signed();
-                    progress(done, total);
-                }
-                offset = offset.max(end);
-            }
-        }
+        let download = Download::of(self);
+        download.read_segments(archive, &out, progress).await?;
         Ok(())
     }
 
@@ -223,6 +161,17 @@ impl SavedLog {
             .collect()
     }
 
+    fn check_segment(&self, segment: &RemoteSegment, catalog: &Catalog) -> Result<(), Fault> {
+        let [records, indexes] =
+            [LOG, INDEXES].map(|it| objects::key(&self.partition, segment, it));
+        match catalog.sizes.get(&records) {
+            None => Err(Fault::Missing(records)),
+            Some(size) if *size != segment.size => Err(Fault::Damaged(records)),
+            Some(_) if !catalog.sizes.contains_key(&indexes) => Err(Fault::Missing(indexes)),
+            Some(_) => Ok(()),
+        }
+    }
+
     pub(super) fn epochs(&self) -> Vec<(i32, i64)> {
         self.remote_epochs
             .iter()
@@ -237,17 +186,4 @@ pub(super) fn bytes_below(batches: &[u8], offset: i64) -> usize {
         .map_while(Result::ok)
         .take_while(|it| it.last_offset() < offset);
     below.map(|it| it.bytes().len()).sum()
-}
-
-/// Repeats a request after each error of the store, with the delays in `RETRY_SECONDS`.
-pub(super) async fn with_retries<T, F: Future<Output = Result<T, Fault>>>(
-    request: impl Fn() -> F,
-) -> Result<T, Fault> {
-    for seconds in RETRY_SECONDS {
-        match request().await {
-            Err(Fault::Store(_)) => clock::sleep(Duration::from_secs(seconds)).await,
-            result => return result,
-        }
-    }
-    request().await
 }

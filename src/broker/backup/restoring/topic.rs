@@ -8,7 +8,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 
-use super::loading::Ending;
+use super::loading::{Ending, abort_markers};
 use super::reading::bytes_below;
 use crate::catalog::CutName;
 use crate::cut;
@@ -63,6 +63,9 @@ message! {
     } tagged {
         // Only in a request to the coordinator of these groups, which names no partition.
         0 groups: Vec<GroupOffsets>,
+        // Only in a request without batches: the backup has lost the offsets from the end of the
+        // log up to this one.
+        1 lost_until: i64 = -1,
     }
 }
 
@@ -86,8 +89,8 @@ impl Append {
         cut::decode(&request.0)
     }
 
-    /// Appends as the leader, and waits for the followers.
-    pub fn apply(self, partition: Arc<Partition>) -> BoxFuture<'static, Result<(), Fault>> {
+    /// Appends as the leader, waits for the followers, and returns the end offset of the log.
+    pub fn apply(self, partition: Arc<Partition>) -> BoxFuture<'static, Result<i64, Fault>> {
         Box::pin(async move {
             let role = partition.check_leader(-1)?;
             let log_start = self.log_start;
@@ -109,7 +112,7 @@ impl Append {
             if log_start > 0 {
                 partition.delete_records(log_start).await?;
             }
-            Ok(())
+            Ok(end)
         })
     }
 
@@ -131,6 +134,10 @@ impl Append {
                 time_ms: clock::wall_ms(),
             }
             .batches(partition));
+        }
+        if (0..OFFSET_MAX).contains(&self.lost_until) {
+            let free = log_end..self.lost_until;
+            return Ok(abort_markers(partition, free, epoch, clock::wall_ms()));
         }
         let new = &self.batches[bytes_below(&self.batches, log_end)..];
         let mut bytes = Vec::new();

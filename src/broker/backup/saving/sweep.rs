@@ -16,6 +16,7 @@ use super::service::Backup;
 use crate::catalog::{Catalog, CutName, SortedCuts, first_of_each_writer, have_same_writer};
 use crate::cut::CutId;
 use crate::fault::Fault;
+use crate::restoring::job::{Job, JobName};
 use barnabas_base::logging::{error, info, warn};
 use barnabas_os::clock;
 use barnabas_tiered_storage::objects::BACKUP_FOLDER;
@@ -110,9 +111,9 @@ impl Backup {
             mut spared,
             later,
         } = catalog.split_at(horizon, since_ms);
-        if let Some(awaited) = self.awaited_cut() {
-            spared.extend(expired.extract_if(.., |it| *it == awaited));
-        }
+        let mut awaited = self.cuts_of_restores(term, &catalog).await?;
+        awaited.extend(self.awaited_cut());
+        spared.extend(expired.extract_if(.., |it| awaited.contains(it)));
         let needed = self
             .cuts_of_unfinished_topics(&expired, &catalog.cuts)
             .await?;
@@ -170,6 +171,25 @@ impl Backup {
                 .map(|it| it.cut)
                 .min()),
         }
+    }
+
+    /// The cuts from which another cluster is being restored. This deletes the jobs, or records, of
+    /// restores that are over.
+    async fn cuts_of_restores(&self, term: Term, catalog: &Catalog) -> Result<Vec<CutName>, Fault> {
+        let mut cuts = Vec::new();
+        let mut ended = Vec::new();
+        for name in JobName::all_in(catalog) {
+            let mut job = None;
+            if catalog.cuts.last().is_none_or(|it| name.is_pending(*it)) {
+                job = Job::read(&self.archive, name).await?;
+            }
+            match job.filter(|it| !it.is_abandoned(clock::wall_ms())) {
+                Some(job) => cuts.extend(job.source()),
+                None => ended.push(name.to_string()),
+            }
+        }
+        self.delete(term, ended).await?;
+        Ok(cuts)
     }
 
     /// The cut from which this cluster was restored, as long as some partition has yet to be loaded

@@ -10,48 +10,42 @@ use super::RestoreArgs;
 use super::former_cluster::{PROBE_TIMEOUT, check_stopped};
 use super::plan;
 use super::source::Source;
-use super::text::{list, print, progress};
+use super::text::{list, losses, print, progress, time, waiting};
 use barnabas_backup::Fault;
 use barnabas_backup::cut::Cut;
-use barnabas_backup::restoring::{Founding, Layout, check_directories};
+use barnabas_backup::restoring::{
+    Founding, Job, Layout, LoadSource, Order, Patience, check_directories, unfinished_job,
+};
 use barnabas_base::NodeId;
 use barnabas_config::BrokerConfig;
-use barnabas_os::{clock, net, random};
+use barnabas_os::{clock, net};
 
 pub(super) async fn restore(args: &RestoreArgs) -> Result<(), String> {
-    let mut source = Source::open(&args.source, None).await?;
+    let mut source = Source::for_cluster(args).await?;
+    let unfinished = unfinished_job(&source.config);
+    // The original of a rehearsal goes on saving cuts, which must not make the download begin again.
+    if let Some(job) = &unfinished
+        && (job.is_rehearsal && args.rehearse && args.source.at.is_none())
+        && let Some(begun) = job.source().filter(|it| source.catalog.cuts.contains(it))
+    {
+        source.catalog.cuts.retain(|it| *it <= begun);
+    }
     let cut = source.choose().await?;
     print(&source.describe(&cut));
-    let config = &source.config;
-    let layout = layout(args, config, &cut)?;
-    let cluster_id = match config.given_cluster_id() {
-        Some(id) => id.to_owned(),
-        None if args.rehearse => random::random_uuid().to_string(),
-        None => cut.cluster_id.clone(),
-    };
-    let founding = Founding::plan(
-        &source.archive,
-        &source.catalog,
-        cut.clone(),
-        layout,
-        cluster_id,
-        args.rehearse,
-    );
-    let founding = founding.await.map_err(|why| why.to_string())?;
+    let pending = Patience::Brief.retry(|| Job::pending(&source.archive));
+    let pending = pending.await.map_err(|why| why.to_string())?;
+    let is_replaced =
+        |job: &Job| !args.rehearse && pending.as_ref().is_some_and(|it| it.id != job.id);
+    let unfinished = unfinished.filter(|it| !is_replaced(it));
+    let founding = plan_or_resume(args, &source, &cut, unfinished).await?;
     let advice = plan::print_plan(&source, &cut, &founding, args.rehearse).await;
-    if !args.rehearse
-        && source
-            .catalog
-            .cuts
-            .last()
-            .is_some_and(|it| it.is_founding())
-    {
-        print(
-            "An earlier restore has not started yet. If it succeeded, just start its node; this one would replace it.",
-        );
-    }
-    let obstacle = check_node(&source, &founding, args.rehearse).await;
-    let obstacle = obstacle.and_then(|()| plan::check_space(args, &founding, config));
+    let config = &source.config;
+    let obstacle = async {
+        check_other_restore(args, &source, pending.as_ref())?;
+        check_node(&source, &founding, args.rehearse).await?;
+        plan::check_space(args, &founding, config)
+    };
+    let obstacle = obstacle.await;
     if !args.execute {
         if let Err(why) = obstacle {
             print(&format!("Before --execute: {why}."));
@@ -61,13 +55,22 @@ pub(super) async fn restore(args: &RestoreArgs) -> Result<(), String> {
     }
     obstacle?;
     let execute = async {
-        source.check_small_segments(&cut).await?;
-        founding
-            .execute(&source.archive, config.clone(), &progress("Loaded"))
-            .await
+        let mut damage = source.check_segments(&cut, Patience::Brief).await?;
+        let load = LoadSource {
+            archive: &source.archive,
+            tolerance: source.tolerance(),
+            patience: Patience::Unlimited(&waiting()),
+            progress: &progress("Loaded"),
+        };
+        damage.extend(founding.execute(config, load).await?);
+        Ok(damage)
     };
-    if let Err(fault) = execute.await {
-        return Err(source.explain(fault, cut.name()).await);
+    let losses = match execute.await {
+        Ok(damage) => losses(&damage),
+        Err(fault) => return Err(source.explain(fault, cut.name()).await),
+    };
+    if let Some(text) = losses {
+        print(&text);
     }
     let Layout {
         voters, brokers, ..
@@ -81,11 +84,80 @@ pub(super) async fn restore(args: &RestoreArgs) -> Result<(), String> {
         format!("The cluster is restored. Start the node. {next}")
     } else {
         format!(
-            "The cluster is restored on this node. Start it first, and then all other nodes, with empty data directories and \
-             cluster.id={}. The first election needs all voters. {next}",
+            "The cluster is restored on this node. Start it first, and then all other nodes, with cluster.id={}, and with \
+             data directories that are empty or loaded with --join. The first election needs all voters. {next}",
             founding.cut.cluster_id
         )
     });
+    Ok(())
+}
+
+/// Continues the job that was interrupted on this node if it is what the arguments ask for, and
+/// otherwise plans a new one.
+async fn plan_or_resume(
+    args: &RestoreArgs,
+    source: &Source<'_>,
+    cut: &Cut,
+    unfinished: Option<Job>,
+) -> Result<Founding, String> {
+    let config = &source.config;
+    let order = Order {
+        cut: cut.clone(),
+        layout: layout(args, config, cut)?,
+        cluster_id: config.given_cluster_id().map(str::to_owned),
+        node: NodeId(config.node_id),
+        is_rehearsal: args.rehearse,
+    };
+    // The other brokers learn from the store what was left out.
+    if args.rehearse && args.allow_loss && order.layout.brokers != [order.node] {
+        return Err(
+            "a rehearsal with --allow-loss works only on one node that is the only broker"
+                .to_owned(),
+        );
+    }
+    let founding = match unfinished {
+        Some(job) if order.is_met_by(&job, &source.catalog) => {
+            print(&format!(
+                "This continues the restore that began at {}.",
+                time(job.begun_ms)
+            ));
+            Founding::of(job)
+        }
+        other => {
+            if other.is_some() {
+                print(
+                    "The unfinished restore on this node has another cut or other options, or was replaced. This one begins again.",
+                );
+            }
+            Founding::plan(&source.archive, &source.catalog, order).await
+        }
+    };
+    founding.map_err(|why| why.to_string())
+}
+
+/// Fails if another node has begun a restore whose cluster has not started yet. Both would found a
+/// quorum, and the two would refuse each other.
+fn check_other_restore(
+    args: &RestoreArgs,
+    source: &Source<'_>,
+    pending: Option<&Job>,
+) -> Result<(), String> {
+    if args.rehearse {
+        return Ok(());
+    }
+    if let Some(job) = pending.filter(|it| it.node.0 != source.config.node_id && !args.replace) {
+        return Err(Fault::OtherRestore(job.node).to_string());
+    }
+    if source
+        .catalog
+        .cuts
+        .last()
+        .is_some_and(|it| it.is_founding())
+    {
+        print(
+            "An earlier restore has not started yet. If it succeeded, just start its node; this one would replace it.",
+        );
+    }
     Ok(())
 }
 

@@ -5,6 +5,7 @@
 //!
 //! - `source`: opens the backup, and chooses and checks a cut
 //! - `cluster`: restores the whole cluster
+//! - `joining`: loads a further broker for that restore
 //! - `plan`: prints what that restore will do
 //! - `former_cluster`: checks that the cluster of the backup has stopped
 //! - `topic`: restores one topic into a running cluster
@@ -15,6 +16,7 @@
 mod cluster;
 mod expiry;
 mod former_cluster;
+mod joining;
 mod plan;
 mod source;
 mod text;
@@ -28,7 +30,7 @@ use clap::{Args, Subcommand};
 use self::source::Source;
 use self::text::{parse_time, print};
 use super::tiered::BrokerArgs;
-use barnabas_backup::restoring::Selection;
+use barnabas_backup::restoring::{Patience, Selection};
 use barnabas_settings::parse_override;
 use barnabas_tool_support::output::print_error;
 use barnabas_tool_support::tool::run_to_end;
@@ -62,6 +64,15 @@ pub struct RestoreArgs {
     /// Create a cluster that can never write to the store, beside the original.
     #[arg(long, conflicts_with = "topic")]
     rehearse: bool,
+    /// Leave out missing or damaged objects, and name the offsets that are lost with them.
+    #[arg(long)]
+    allow_loss: bool,
+    /// Load the replicas of this broker for the restore that runs on a controller.
+    #[arg(long, conflicts_with_all = ["topic", "rehearse", "brokers", "at", "allow_incomplete", "allow_loss", "replace"])]
+    join: bool,
+    /// Restore on this node although another node has begun to.
+    #[arg(long, conflicts_with_all = ["topic", "rehearse"])]
+    replace: bool,
     /// Restore even if the records are larger than the free space, as on a file system that compresses.
     #[arg(long, conflicts_with = "topic")]
     skip_space_check: bool,
@@ -102,6 +113,7 @@ pub fn restore(args: &RestoreArgs) -> ExitCode {
     run_to_end(async {
         exit_code(match &args.topic {
             Some(topic) => Box::pin(topic::restore(args, topic)).await,
+            None if args.join => Box::pin(joining::join(args)).await,
             None => Box::pin(cluster::restore(args)).await,
         })
     })
@@ -114,7 +126,7 @@ pub fn run(BackupCommand::Verify(args): &BackupCommand) -> ExitCode {
 /// `barnabas backup verify`: downloads and checks the chosen cut, and fails if the backup has
 /// stalled.
 async fn verify(args: &SourceArgs) -> Result<(), String> {
-    let mut source = Source::open(args, None).await?;
+    let mut source = Source::open(args, Patience::Brief).await?;
     let cut = source.choose().await?;
     print(&source.describe(&cut));
     if let Err(fault) = source.read_all(&Selection::new(&cut, None)).await {

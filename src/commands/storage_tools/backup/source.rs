@@ -7,11 +7,13 @@ use std::sync::Arc;
 
 use tokio::sync::mpsc;
 
-use super::SourceArgs;
-use super::text::{age, describe_at, print, progress, size, time};
-use barnabas_backup::catalog::{Catalog, CutName};
+use super::text::{age, describe_at, losses, print, progress, size, time, waiting};
+use super::{RestoreArgs, SourceArgs};
+use barnabas_backup::catalog::{Catalog, CutName, round_of_pack};
 use barnabas_backup::cut::Cut;
-use barnabas_backup::restoring::Selection;
+use barnabas_backup::restoring::{
+    Damage, Download, Part, Patience, Selection, Tolerance, unfinished_job,
+};
 use barnabas_backup::{Archive, Fault, Key};
 use barnabas_base::units::counted;
 use barnabas_config::BrokerConfig;
@@ -30,6 +32,8 @@ pub(super) struct Source<'a> {
     args: &'a SourceArgs,
     /// The topic of `--topic`, or `None` for the whole cluster.
     topic: Option<&'a str>,
+    /// Whether missing or damaged objects are left out.
+    allows_loss: bool,
     pub(super) config: BrokerConfig,
     /// The location of the store, for messages.
     pub(super) store: String,
@@ -38,7 +42,31 @@ pub(super) struct Source<'a> {
 }
 
 impl<'a> Source<'a> {
-    pub(super) async fn open(args: &'a SourceArgs, topic: Option<&'a str>) -> Result<Self, String> {
+    /// Opens the backup for the restore of a cluster. If that was interrupted, the options have
+    /// worked before, and this waits for a store that fails.
+    pub(super) async fn for_cluster(args: &'a RestoreArgs) -> Result<Self, String> {
+        let (config, _) = args.source.node.load()?;
+        let report = waiting();
+        let patience = if args.execute && unfinished_job(&config).is_some() {
+            Patience::Unlimited(&report)
+        } else {
+            Patience::Brief
+        };
+        Ok(Self {
+            allows_loss: args.allow_loss,
+            ..Self::open(&args.source, patience).await?
+        })
+    }
+
+    pub(super) async fn for_topic(args: &'a RestoreArgs, topic: &'a str) -> Result<Self, String> {
+        Ok(Self {
+            topic: Some(topic),
+            allows_loss: args.allow_loss,
+            ..Self::open(&args.source, Patience::Brief).await?
+        })
+    }
+
+    pub(super) async fn open(args: &'a SourceArgs, patience: Patience<'_>) -> Result<Self, String> {
         if let Some(at) = args.at {
             print(&describe_at(at));
         }
@@ -48,18 +76,27 @@ impl<'a> Source<'a> {
             objects: Objects(store::open_existing(&location, &config)?),
             key,
         };
-        let catalog = archive
-            .list_all()
-            .await
-            .map_err(|why| format!("{location} cannot be read: {why}"))?;
+        let catalog = match patience {
+            Patience::Brief => archive.list_all().await,
+            Patience::Unlimited(_) => patience.retry(|| archive.list_all()).await,
+        };
+        let catalog = catalog.map_err(|why| format!("{location} cannot be read: {why}"))?;
         Ok(Self {
             args,
-            topic,
+            topic: None,
+            allows_loss: false,
             config,
             store: location.to_string(),
             archive,
             catalog,
         })
+    }
+
+    pub(super) fn tolerance(&self) -> Tolerance {
+        Tolerance {
+            accepts_more: self.allows_loss,
+            ..Tolerance::default()
+        }
     }
 
     /// The cuts that the arguments allow, in the order of preference.
@@ -72,12 +109,14 @@ impl<'a> Source<'a> {
     /// suggests an older cut, because the operator has to accept the loss of the later records.
     pub(super) async fn choose(&mut self) -> Result<Cut, String> {
         for (count, name) in (1..).zip(self.choices()) {
-            if count % CUTS_FOR_A_LINE == 0 {
-                print(&format!("Searching the cuts before {}", time(name.time_ms)));
-            }
+            print_search(count, name);
             match self.read_cut(name).await {
                 Ok(Some(cut)) => return Ok(cut),
                 Ok(None) => {}
+                Err(fault) if fault.is_loss() && self.allows_loss => print(&format!(
+                    "The cut of {} is left out: {fault}.",
+                    time(name.time_ms)
+                )),
                 Err(fault) => return Err(self.explain(fault, name).await),
             }
         }
@@ -108,12 +147,16 @@ impl<'a> Source<'a> {
     /// Reads a cut, and checks in the catalog that its objects exist. Returns `None` for a cut that
     /// lacks the topic.
     async fn read_cut(&self, name: CutName) -> Result<Option<Cut>, Fault> {
-        let cut = self.archive.read_cut(name).await?;
+        let read = || self.archive.read_cut(name);
+        let cut = Patience::Brief.retry(read).await?;
         let selection = Selection::new(&cut, self.topic);
         if let Some(topic) = self.topic
             && (selection.logs.is_empty() || cut.image()?.is_being_restored(topic))
         {
             return Ok(None);
+        }
+        if self.allows_loss {
+            return Ok(Some(cut));
         }
         selection.check_packs(&self.catalog)?;
         if !self.args.allow_incomplete {
@@ -137,36 +180,50 @@ impl<'a> Source<'a> {
             .await
     }
 
-    /// Downloads and checks the objects of a cut if they are small. Returns whether it did.
-    pub(super) async fn read_if_small(&self, cut: &Cut) -> Result<bool, Fault> {
+    /// Downloads and checks the objects of a cut if they are small, and returns what is lost.
+    async fn read_if_small(&self, cut: &Cut) -> Result<Option<Damage>, Fault> {
         let selection = Selection::new(cut, self.topic);
-        let (nowhere, _) = mpsc::channel(1);
-        let is_small = selection.bytes() + selection.segment_bytes() <= PLAN_BYTES_MAX;
-        if is_small {
-            selection.read(&self.archive, nowhere, &|_, _| {}).await?;
-            self.check_small_segments(cut).await?;
+        if selection.bytes() + selection.segment_bytes() > PLAN_BYTES_MAX {
+            return Ok(None);
         }
-        Ok(is_small)
+        let (nowhere, _) = mpsc::channel::<Part>(1);
+        let mut download = Download::of(&selection);
+        download.tolerance = self.tolerance();
+        let mut damage = download.run(&self.archive, nowhere, &|_, _| {}).await?;
+        damage.extend(self.check_segments(cut, Patience::Brief).await?);
+        Ok(Some(damage))
     }
 
-    /// Downloads and checks the remote segments of a cut if they are small. A restore leaves them
-    /// where they are, so it would not read them otherwise.
-    pub(super) async fn check_small_segments(&self, cut: &Cut) -> Result<(), Fault> {
+    /// Downloads and checks the remote segments of a cut if they are small, and returns those that
+    /// are lost. A restore leaves them where they are, so it would not read them otherwise.
+    pub(super) async fn check_segments(
+        &self,
+        cut: &Cut,
+        patience: Patience<'_>,
+    ) -> Result<Damage, Fault> {
         let selection = Selection::new(cut, self.topic);
-        let (nowhere, _) = mpsc::channel(1);
         if self.args.allow_incomplete || selection.segment_bytes() > PLAN_BYTES_MAX {
-            return Ok(());
+            return Ok(selection.lost_segments(&self.catalog));
         }
-        selection
-            .read_segments(&self.archive, nowhere, &|_, _| {})
+        let (nowhere, _) = mpsc::channel::<Part>(1);
+        let mut download = Download::of(&selection);
+        download.tolerance = self.tolerance();
+        download.patience = patience;
+        download
+            .read_segments(&self.archive, &nowhere, &|_, _| {})
             .await
     }
 
     /// Checks a small backup by reading it, and returns the last lines of the output of a dry run.
     pub(super) async fn conclude(&mut self, cut: &Cut) -> Result<String, String> {
         let checked = match self.read_if_small(cut).await {
-            Ok(true) => "The objects were read, and are intact.",
-            Ok(false) => "The objects exist; `barnabas backup verify` also reads them.",
+            Ok(Some(damage)) => losses(&damage)
+                .unwrap_or_else(|| "The objects were read, and are intact.".to_owned()),
+            Ok(None) if self.allows_loss => {
+                "The objects were not read. The restore names the lost offsets at its end."
+                    .to_owned()
+            }
+            Ok(None) => "The objects exist; `barnabas backup verify` also reads them.".to_owned(),
             Err(fault) => return Err(self.explain(fault, cut.name()).await),
         };
         Ok(format!(
@@ -177,20 +234,30 @@ impl<'a> Source<'a> {
     /// Returns the message for a fault of a cut. If an object is missing or damaged, the message
     /// suggests the last cut that is intact.
     pub(super) async fn explain(&mut self, fault: Fault, failed: CutName) -> String {
-        if !fault.is_loss() {
+        if !fault.is_loss() || self.allows_loss {
             return fault.to_string();
         }
+        let cut_time = time(failed.time_ms);
+        print(&format!(
+            "In the cut of {cut_time}, {fault}. Searching for an older cut that is whole."
+        ));
         let message = format!(
-            "the cut of {} cannot be restored: {fault}.",
-            time(failed.time_ms)
+            "the cut of {cut_time} cannot be restored: {fault}.\n\
+             `barnabas restore --allow-loss` loads all that is readable, and names the lost offsets."
         );
         let mut last = fault;
-        for name in self.choices().into_iter().filter(|it| *it < failed) {
-            // Without the lost object in the catalog, other cuts that need it fail before any
-            // download.
+        let older = self.choices().into_iter().filter(|it| *it < failed);
+        for (count, name) in (1..).zip(older) {
             if let Some(key) = last.lost_object() {
+                // The cuts since a pack was written name it too, so they are not even read.
+                if round_of_pack(key).is_some_and(|it| it <= name.id) {
+                    continue;
+                }
+                // Without the lost object in the catalog, other cuts that need it fail before any
+                // download.
                 self.catalog.sizes.remove(key);
             }
+            print_search(count, name);
             let checked = match self.read_cut(name).await {
                 Ok(Some(cut)) => self.read_if_small(&cut).await,
                 Ok(None) => continue,
@@ -210,9 +277,7 @@ impl<'a> Source<'a> {
                 }
             }
         }
-        format!(
-            "{message}\nNo older cut is whole. Single topics may be: try `barnabas restore --topic`."
-        )
+        format!("{message}\nNo older cut is whole.")
     }
 
     pub(super) fn describe(&self, cut: &Cut) -> String {
@@ -258,5 +323,11 @@ impl<'a> Source<'a> {
                 .map(|why| format!("Remote records are lost: {why}.")),
         );
         lines.join("\n")
+    }
+}
+
+fn print_search(count: u32, name: CutName) {
+    if count.is_multiple_of(CUTS_FOR_A_LINE) {
+        print(&format!("Searching the cuts before {}", time(name.time_ms)));
     }
 }

@@ -5,13 +5,16 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 
+use barnabas_backup::Fault;
 use barnabas_backup::cut::SavedLog;
+use barnabas_backup::restoring::Damage;
 use barnabas_base::{NodeId, units};
 use barnabas_os::clock;
 use barnabas_tool_support::time::{format_datetime, parse_datetime};
 
 const NAMES_MAX: usize = 20;
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(2);
+const WAITING_INTERVAL: Duration = Duration::from_secs(30);
 
 /// Parses RFC 3339, or milliseconds since 1970. The seconds and the zone may be missing, the zone may
 /// follow a space, and it may be `UTC`.
@@ -158,6 +161,40 @@ pub(super) fn progress(verb: &'static str) -> impl Fn(i64, i64) + Sync {
             ));
         }
     }
+}
+
+/// Returns a callback for the failures of a store that the command waits for.
+pub(super) fn waiting() -> impl Fn(&Fault) + Sync {
+    let printed = Mutex::new(None);
+    move |fault| {
+        let mut printed = printed.lock();
+        if printed.is_none_or(|at| clock::now() >= at + WAITING_INTERVAL) {
+            *printed = Some(clock::now());
+            print(&format!(
+                "Waiting for the store: {fault}. If you stop the command, it continues here when you repeat it."
+            ));
+        }
+    }
+}
+
+/// Names every lost range of offsets, or returns `None` if there is none.
+pub(super) fn losses(damage: &Damage) -> Option<String> {
+    let mut ranges = Vec::from_iter(&damage.ranges);
+    ranges.sort_by_key(|it| (&it.partition, it.start));
+    let lines = ranges.iter().map(|it| {
+        let last = it.end - 1;
+        format!("  {}: offsets {} to {last}\n", it.partition, it.start)
+    });
+    (!ranges.is_empty()).then(|| {
+        format!(
+            "These records are lost with {} ({}):\n{}\
+             A transaction that was open at such a gap is aborted there, and one that began in it is incomplete. \
+             In a compacted topic, keys can have older values.",
+            units::counted(damage.objects.len(), "missing or damaged object"),
+            capped(&damage.objects, ", "),
+            String::from_iter(lines)
+        )
+    })
 }
 
 /// Prints a line, and ignores a closed pipe, since the exit code still reports the result.

@@ -12,7 +12,7 @@ use tokio::sync::mpsc;
 use super::RestoreArgs;
 use super::expiry::Retention;
 use super::source::Source;
-use super::text::{offsets, print, progress};
+use super::text::{losses, offsets, print, progress, waiting};
 use super::topic_groups;
 use crate::tiered::client_options;
 use barnabas_admin::configs::{ConfigChange, Keys, Resource, own_values};
@@ -22,7 +22,7 @@ use barnabas_backup::Fault;
 use barnabas_backup::catalog::CutName;
 use barnabas_backup::restoring::groups::offsets_of_topic;
 use barnabas_backup::restoring::topic::{Append, GroupOffsets, source_checksum};
-use barnabas_backup::restoring::{Batches, Selection};
+use barnabas_backup::restoring::{Damage, Download, Part, Patience, Piece, Selection};
 use barnabas_base::TopicId;
 use barnabas_client::{ClientError, Cluster, Retries, Target};
 use barnabas_metadata::image::MetadataImage;
@@ -44,7 +44,7 @@ pub(super) async fn restore(args: &RestoreArgs, topic: &str) -> Result<(), Strin
             "{name} belongs to the brokers: restore it under another name with --as"
         ));
     }
-    let mut source = Source::open(&args.source, Some(topic)).await?;
+    let mut source = Source::for_topic(args, topic).await?;
     let mut target = NewLogs::connect(args, &source, name).await?;
     let is_begun = target.id.is_some();
     let mut stage = Some(TopicStage::Groups);
@@ -110,10 +110,11 @@ pub(super) async fn restore(args: &RestoreArgs, topic: &str) -> Result<(), Strin
         target.load(&source, &selection).await
     };
     let failure = match fill.await {
-        Ok(()) => target
-            .alter(opening_changes(&options), Mode::Execute)
-            .await
-            .err(),
+        Ok(damage) => {
+            losses(&damage).iter().for_each(|it| print(it));
+            let opened = target.alter(opening_changes(&options), Mode::Execute);
+            opened.await.err()
+        }
         Err(Failure::Cluster(why)) => Some(why),
         Err(Failure::Backup(fault)) => Some(source.explain(fault, cut.name()).await),
     };
@@ -373,40 +374,44 @@ impl<'a> NewLogs<'a> {
         &mut self,
         source: &Source<'_>,
         selection: &Selection<'_>,
-    ) -> Result<(), Failure> {
-        let (sender, mut receiver) = mpsc::channel::<Batches>(1);
-        let mut ends = vec![0; selection.logs.len()];
+    ) -> Result<Damage, Failure> {
+        let report = waiting();
+        let mut download = Download::of(selection);
+        download.tolerance = source.tolerance();
+        download.patience = Patience::Unlimited(&report);
+
+        // An empty append returns the end of the log, up to which an earlier run has loaded it.
+        let mut ends = Vec::new();
+        for (log, skipped) in selection.logs.iter().zip(&mut download.ends) {
+            let probe = Append {
+                partition: log.partition.partition,
+                ..Append::default()
+            };
+            let end = self.append(probe).await?;
+            *skipped = end.max(*skipped);
+            ends.push(end);
+        }
+        let (sender, mut receiver) = mpsc::channel::<Part>(1);
         let read = async {
-            selection
-                .read_segments(
-                    &source.archive,
-                    sender.clone(),
-                    &progress("Of the remote segments, loaded"),
-                )
+            let archive = &source.archive;
+            let of_segments = progress("Of the remote segments, loaded");
+            let mut damage = download
+                .read_segments(archive, &sender, &of_segments)
                 .await?;
-            selection
-                .read(&source.archive, sender, &progress("Loaded"))
-                .await
+            damage.extend(download.run(archive, sender, &progress("Loaded")).await?);
+            Ok(damage)
         };
         let write = async {
-            while let Some(all) = receiver.recv().await {
-                for (at, batches) in all {
-                    let Some(last) = AnyBatches::new(&batches).flatten().last() else {
-                        continue;
-                    };
-                    let after = std::mem::replace(&mut ends[at], last.last_offset() + 1);
-                    self.append(Append {
-                        partition: selection.logs[at].partition.partition,
-                        after,
-                        batches,
-                        ..Append::default()
-                    })
-                    .await?;
+            while let Some(part) = receiver.recv().await {
+                for piece in part.pieces {
+                    let partition = selection.logs[piece.log].partition.partition;
+                    self.append_piece(partition, &mut ends[piece.log], piece)
+                        .await?;
                 }
             }
             Ok(())
         };
-        tokio::try_join!(async { read.await.map_err(Failure::Backup) }, write)?;
+        let (damage, ()) = tokio::try_join!(async { read.await.map_err(Failure::Backup) }, write)?;
         for (log, after) in selection.logs.iter().zip(ends) {
             let partition = log.partition.partition;
             let log_start = log.log_start;
@@ -420,11 +425,37 @@ impl<'a> NewLogs<'a> {
             })
             .await?;
         }
-        Ok(())
+        Ok(damage)
     }
 
-    /// Sends one append to the leader of its partition, and retries while the leader changes.
-    async fn append(&mut self, mut append: Append) -> Result<(), Failure> {
+    /// Sends the next batches of a partition, or that they are lost. `end` is the offset after the
+    /// batches that were sent so far.
+    async fn append_piece(
+        &mut self,
+        partition: i32,
+        end: &mut i64,
+        piece: Piece,
+    ) -> Result<(), Failure> {
+        let mut append = Append {
+            partition,
+            after: *end,
+            ..Append::default()
+        };
+        if let Some(batches) = piece.batches {
+            let Some(last) = AnyBatches::new(&batches).flatten().last() else {
+                return Ok(());
+            };
+            *end = last.last_offset() + 1;
+            append.batches = batches;
+        } else {
+            append.lost_until = piece.offsets.end;
+        }
+        self.append(append).await.map(drop)
+    }
+
+    /// Sends one append to the leader of its partition, and retries while the leader changes. Returns
+    /// the end of the log, or 0 from a broker of version 0.6.0.
+    async fn append(&mut self, mut append: Append) -> Result<i64, Failure> {
         let mut retries = Retries::new(PATIENCE);
         let mut why = "it has no leader".to_owned();
         loop {
@@ -435,7 +466,10 @@ impl<'a> NewLogs<'a> {
                     .call_once(Target::Broker(leader), &append.to_request(), 0)
                     .await
                 {
-                    Ok(response) if response.error_code == 0 => return Ok(()),
+                    Ok(response) if response.error_code == 0 => {
+                        let end = response.content.first_chunk();
+                        return Ok(end.map_or(0, |it| i64::from_be_bytes(*it)));
+                    }
                     Ok(response) => {
                         why = String::from_utf8_lossy(&response.content).into_owned();
                         if ![ErrorCode::NotLeaderOrFollower, ErrorCode::UnknownTopicId]

@@ -96,8 +96,12 @@ pub(crate) async fn restore_records(
         .replicas
         .partition(append.topic, append.partition)
         .ok_or(ErrorCode::NotLeaderOrFollower)?;
-    append.apply(partition).await.map_err(refusal)?;
-    Ok(PrivateResponse::default().into())
+    let log_end = append.apply(partition).await.map_err(refusal)?;
+    Ok(PrivateResponse {
+        error_code: 0,
+        content: log_end.to_be_bytes().to_vec().into(),
+    }
+    .into())
 }
 
 async fn restore_group(
