@@ -10,7 +10,7 @@ use protocol_tests::skip_unless_barnabas;
 use protocol_tests::topics::{TOPIC, create_topic, delete_records, delete_topic, describe_request};
 use protocol_tests::transactions::{TransactionVersion, TransactionalProducer, read_committed};
 use protocol_tests::wait::wait_until;
-use protocol_tests::wire::{produce_in_sequence, raw_frame};
+use protocol_tests::wire::{Connection, produce_in_sequence, raw_frame};
 
 use super::site::{EAGERLY_COMPACTED, Site, put, table, wait_for_cut};
 use crate::tiered::numbered::{LITTLE_LOCAL, SMALL_SEGMENTS, TIERED, assert_log, write};
@@ -167,4 +167,99 @@ fn an_interrupted_topic_takes_no_record_until_the_command_is_repeated() {
         before
     );
     assert_eq!(client.end_offset("keys", 0), 61);
+}
+
+#[test]
+fn the_cut_of_an_unfinished_topic_outlasts_the_retention_of_the_backup() {
+    skip_unless_barnabas!();
+    let site = Site::new();
+    let mut node = site.prepare(&[]);
+    let client = &mut node.start();
+    let restores = [("a", "--topic a"), ("b", "--topic b --as copy")];
+    for (topic, flags) in restores {
+        client.create_topic(topic, 1);
+        client.produce(topic, -1, &[b"only"]);
+        node.wait_for_cut();
+        let pack = site.objects("packs").pop().unwrap();
+        delete_topic(client, topic);
+        node.wait_for_cut();
+        node.interrupt_restore(flags, &pack);
+    }
+    node.broker.stop();
+    node.broker.set_option("backup.retention.ms", "300");
+    let client = &mut node.start();
+    client.create_topic("busy", 1);
+    let_cuts_expire(&site, client);
+    // The packs are deleted after the cuts, so this waits for the end of that sweep.
+    let_cuts_expire(&site, client);
+    let spared = site.objects("cuts").remove(0);
+
+    for (_, flags) in restores {
+        node.expect(&format!("restore --execute {flags}"), 0, &["is restored"]);
+    }
+    for topic in ["a", "copy"] {
+        assert_eq!(client.fetch(topic, 0), [(0, "only".into())]);
+    }
+    let_cuts_expire(&site, client);
+    wait_until("the spared cut expires too", || !spared.exists());
+}
+
+/// Writes to the topic `busy` until a sweep has deleted a cut from after this call.
+#[track_caller]
+fn let_cuts_expire(site: &Site, client: &mut Connection) {
+    let before = site.objects("cuts").pop();
+    let mut later = None;
+    wait_until("a later cut has expired", || {
+        client.produce("busy", -1, &[b"record"]);
+        if later.is_none() {
+            later = site
+                .objects("cuts")
+                .pop()
+                .filter(|it| Some(it) > before.as_ref());
+        }
+        later.as_ref().is_some_and(|it| !it.exists())
+    });
+}
+
+#[test]
+fn records_that_have_expired_stay_with_another_retention() {
+    skip_unless_barnabas!();
+    let site = Site::new();
+    // The record is saved before the first check of retention.
+    let mut node = site.prepare(&[
+        ("log.retention.check.interval.ms", "3600000"),
+        ("log.initial.task.delay.ms", "3600000"),
+    ]);
+    let client = &mut node.start();
+    create_topic(client, "events", &[("retention.ms", "1")]);
+    client.produce("events", -1, &[b"old"]);
+    node.wait_for_cut();
+    delete_topic(client, "events");
+    node.broker.stop();
+    node.broker
+        .set_option("log.retention.check.interval.ms", "50");
+    node.broker.set_option("log.initial.task.delay.ms", "0");
+    let client = &mut node.start();
+
+    let restore = "restore --topic events --execute";
+    node.expect(
+        &format!("{restore} --topic-config retention.ms=ever"),
+        1,
+        &["cannot be created"],
+    );
+    node.expect(
+        &format!("{restore} --as kept --topic-config retention.ms=-1"),
+        0,
+        &["events: 0..1"],
+    );
+    node.expect(
+        restore,
+        0,
+        &[
+            "all restored records expire at once",
+            "--topic-config retention.ms=-1",
+        ],
+    );
+    wait_until("the record expires", || client.start_offset("events") == 1);
+    assert_eq!(client.fetch("kept", 0), [(0, "old".into())]);
 }

@@ -2,11 +2,14 @@
 
 mod a_cluster_comes_back;
 mod a_topic_comes_back;
+mod groups_return_with_their_topic;
 mod site;
+mod the_plan_says_what_differs;
 mod trouble_spares_the_backup;
 
 #[cfg(feature = "later-tiers")]
 mod second {
+    mod applications_go_on;
     mod mistakes_can_be_undone;
     mod uploads_are_paced;
 }

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::fs;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::Instant;
 
 use bytes::Bytes;
@@ -87,6 +87,16 @@ impl Node {
     #[track_caller]
     pub(super) fn wait_for_cut(&self) {
         wait_for_cut(&self.broker, self.metrics);
+    }
+
+    /// Leaves a topic half restored, by damaging one of its packs for the time of the command.
+    #[track_caller]
+    pub(super) fn interrupt_restore(&self, flags: &str, pack: &Path) {
+        let content = fs::read(pack).unwrap();
+        fs::write(pack, vec![0; content.len()]).unwrap();
+        let line = format!("restore --execute {flags}");
+        self.expect(&line, 1, &["is damaged", "is unfinished"]);
+        fs::write(pack, content).unwrap();
     }
 
     pub(super) fn destroy(&mut self) {
