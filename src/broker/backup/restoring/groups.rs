@@ -11,6 +11,7 @@ use tokio::sync::mpsc;
 use super::reading::{Batches, Progress, Selection};
 use super::topic::{GroupOffset, GroupOffsets};
 use crate::archive::Archive;
+use crate::catalog::CutName;
 use crate::cut::Cut;
 use crate::fault::Fault;
 use barnabas_base::TopicId;
@@ -23,33 +24,43 @@ use barnabas_metadata::names::{GROUP_METADATA_TOPIC, SHARE_GROUP_STATE_TOPIC};
 use barnabas_protocol::records::any_batch::AnyBatches;
 use barnabas_protocol::records::record::RECORD_BYTES_MAX;
 
-/// The groups that had offsets for the one topic of `selection`.
+/// The groups that had offsets for the one topic of `selection`. `next` is the complete cut that
+/// follows that of `selection`.
+///
+/// Groups go on committing between the last cut of a topic and its deletion, and would process those
+/// records again. So if the topic is gone in the next cut, the commits in there count too.
 pub async fn offsets_of_topic(
     archive: &Archive,
     selection: &Selection<'_>,
+    next: Option<CutName>,
     progress: Progress<'_>,
 ) -> Result<Vec<GroupOffsets>, Fault> {
     let Some(topic) = selection.logs.first().map(|it| &it.partition) else {
         return Ok(Vec::new());
     };
-    let logs = Selection::new(selection.cut, Some(GROUP_METADATA_TOPIC));
-    let mut commits = Vec::from_iter(logs.logs.iter().map(|_| Commits::default()));
-    replay(archive, &logs, progress, |at, entry| {
-        commits[at].replay(entry, &topic.name);
-    })
-    .await?;
-    let logs = Selection::new(selection.cut, Some(SHARE_GROUP_STATE_TOPIC));
-    let mut starts = Positions::new();
-    replay(archive, &logs, progress, |_, entry| {
-        replay_share_state(&mut starts, entry, topic.id);
-    })
-    .await?;
-
-    let mut committed = Positions::from_iter(commits.into_iter().flat_map(|it| it.committed));
+    let mut history = TopicHistory {
+        name: &topic.name,
+        id: topic.id,
+        commits: BTreeMap::new(),
+        share_starts: Positions::new(),
+    };
+    history.read(archive, selection.cut, None, progress).await?;
+    if let Some(next) = next {
+        match history
+            .read_until_deletion(archive, selection.cut, next, progress)
+            .await
+        {
+            // What was read up to the damage is a state that the groups once had.
+            Err(fault) if fault.is_loss() => {}
+            result => result?,
+        }
+    }
+    let commits = history.commits.into_values();
+    let mut committed = Positions::from_iter(commits.flat_map(|it| it.committed));
     // A coordinator can miss the deletion of an earlier topic of the same name.
     committed.retain(|_, it| [TopicId::ZERO, topic.id].contains(&it.topic_id));
     let mut groups = by_group(committed, selection, false);
-    groups.extend(by_group(starts, selection, true));
+    groups.extend(by_group(history.share_starts, selection, true));
     Ok(groups)
 }
 
@@ -64,7 +75,7 @@ pub async fn group_ids(
         return Ok(None);
     }
     let mut ids = BTreeSet::new();
-    replay::<GroupRecord>(archive, &logs, &|_, _| {}, |_, entry| {
+    replay::<GroupRecord>(archive, &logs, None, &|_, _| {}, |_, entry| {
         if let JournalEntry::Record(record) | JournalEntry::Transactional(_, record) = entry {
             ids.insert(record.group().clone());
         }
@@ -73,28 +84,110 @@ pub async fn group_ids(
     Ok(Some(ids))
 }
 
-/// Passes each entry of the selected logs to `visit`, with the index of its log.
+/// Passes each entry of the selected logs to `visit`, with the index of its partition. It skips what
+/// an `earlier` cut has too.
 async fn replay<R: StoredRecord>(
     archive: &Archive,
     logs: &Selection<'_>,
+    earlier: Option<&Cut>,
     progress: Progress<'_>,
-    mut visit: impl FnMut(usize, JournalEntry<R>),
+    mut visit: impl FnMut(i32, JournalEntry<R>),
 ) -> Result<(), Fault> {
+    let starts = Vec::from_iter(logs.logs.iter().map(|log| {
+        let mut earlier = earlier.iter().flat_map(|it| &it.logs);
+        earlier
+            .find(|it| it.partition == log.partition)
+            .map_or(0, |it| it.copy.end)
+    }));
     let (sender, mut receiver) = mpsc::channel::<Batches>(1);
     let decode = async {
         while let Some(all) = receiver.recv().await {
             for (at, batches) in all {
-                let name = logs.logs[at].name();
+                let log = logs.logs[at];
+                let name = log.name();
+                let mut visit = |entry| visit(log.partition.partition, entry);
                 for batch in AnyBatches::new(&batches) {
                     let batch = batch.or(Err(Fault::Malformed))?;
-                    visit_entries(&batch, RECORD_BYTES_MAX, &name, &mut |it| visit(at, it))
-                        .or(Err(Fault::Batch(batch.last_offset())))?;
+                    if batch.last_offset() >= starts[at] {
+                        visit_entries(&batch, RECORD_BYTES_MAX, &name, &mut visit)
+                            .or(Err(Fault::Batch(batch.last_offset())))?;
+                    }
                 }
             }
         }
         Ok(())
     };
     tokio::try_join!(logs.read(archive, sender, progress), decode).map(drop)
+}
+
+/// What the coordinators have stored about one topic.
+struct TopicHistory<'a> {
+    name: &'a str,
+    id: TopicId,
+    /// By partition of `__consumer_offsets`.
+    commits: BTreeMap<i32, Commits>,
+    share_starts: Positions,
+}
+
+impl TopicHistory<'_> {
+    /// Continues after the `last` cut with the `next` one, if the topic was deleted between them.
+    async fn read_until_deletion(
+        &mut self,
+        archive: &Archive,
+        last: &Cut,
+        next: CutName,
+        progress: Progress<'_>,
+    ) -> Result<(), Fault> {
+        // After a restore of the whole cluster, the logs of the coordinators have another history.
+        if next.id.generation != last.id.generation {
+            return Ok(());
+        }
+        let next = archive.read_cut(next).await?;
+        if next.logs.iter().any(|it| it.partition.id == self.id) {
+            return Ok(());
+        }
+        self.read(archive, &next, Some(last), progress).await
+    }
+
+    /// Replays the coordinators' logs in a cut. After the `last` cut of the topic, this leaves out
+    /// the tombstones that its deletion has caused, and the commits for a new topic of its name.
+    async fn read(
+        &mut self,
+        archive: &Archive,
+        cut: &Cut,
+        last: Option<&Cut>,
+        progress: Progress<'_>,
+    ) -> Result<(), Fault> {
+        let logs = Selection::new(cut, Some(GROUP_METADATA_TOPIC));
+        replay(archive, &logs, last, progress, |partition, entry| {
+            if last.is_none() || is_progress_in(&entry, self.id) {
+                self.commits
+                    .entry(partition)
+                    .or_default()
+                    .replay(entry, self.name);
+            }
+        })
+        .await?;
+        let logs = Selection::new(cut, Some(SHARE_GROUP_STATE_TOPIC));
+        replay(archive, &logs, last, progress, |_, entry| {
+            let is_tombstone =
+                matches!(entry, JournalEntry::Record(StateRecord::Snapshot(_, None)));
+            if last.is_none() || !is_tombstone {
+                replay_share_state(&mut self.share_starts, entry, self.id);
+            }
+        })
+        .await
+    }
+}
+
+/// Whether an entry is a commit for this very topic, or the end of a transaction.
+fn is_progress_in(entry: &JournalEntry<GroupRecord>, topic: TopicId) -> bool {
+    match entry {
+        JournalEntry::Record(record) | JournalEntry::Transactional(_, record) => {
+            matches!(record, GroupRecord::OffsetCommit(_, Some(it)) if it.topic_id == topic)
+        }
+        JournalEntry::EndTransaction { .. } => true,
+    }
 }
 
 /// Positions in one topic, by group id and partition.
@@ -206,8 +299,8 @@ fn by_group(
         if let Some(&end) = ends.get(&partition).filter(|_| position.offset >= 0) {
             groups.entry(group).or_default().push(GroupOffset {
                 partition,
-                // In an incomplete cut, a group can be beyond the saved records. It would then skip
-                // the new ones that get those offsets.
+                // A group can have read records that the cut lacks. It must not skip the new ones
+                // that get those offsets.
                 offset: position.offset.min(end),
                 metadata: position.metadata.to_string(),
             });

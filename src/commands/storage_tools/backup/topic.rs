@@ -47,6 +47,7 @@ pub(super) async fn restore(args: &RestoreArgs, topic: &str) -> Result<(), Strin
     let mut source = Source::for_topic(args, topic).await?;
     let mut target = NewLogs::connect(args, &source, name).await?;
     let is_begun = target.id.is_some();
+    let complete_cuts = source.catalog.choices(None, false);
     let mut stage = Some(TopicStage::Groups);
     if is_begun {
         let present = target.present_options().await?;
@@ -82,7 +83,8 @@ pub(super) async fn restore(args: &RestoreArgs, topic: &str) -> Result<(), Strin
     for line in retention.describe_for_topic(cut.time_ms, clock::wall_ms()) {
         print(&line);
     }
-    let groups = plan_groups(args, &source, &selection, stage).await?;
+    let next_cut = complete_cuts.into_iter().rfind(|it| *it > cut.name());
+    let groups = plan_groups(args, &source, &selection, next_cut, stage).await?;
     if args.source.at.is_none()
         && target
             .has_original(topic, selection.logs[0].partition.id)
@@ -137,6 +139,7 @@ async fn plan_groups(
     args: &RestoreArgs,
     source: &Source<'_>,
     selection: &Selection<'_>,
+    next_cut: Option<CutName>,
     stage: Option<TopicStage>,
 ) -> Result<Vec<GroupOffsets>, String> {
     if stage == Some(TopicStage::Records) {
@@ -148,7 +151,7 @@ async fn plan_groups(
         return Ok(Vec::new());
     }
     let progress = progress("Of the groups, read");
-    let groups = offsets_of_topic(&source.archive, selection, &progress).await;
+    let groups = offsets_of_topic(&source.archive, selection, next_cut, &progress).await;
     let groups = groups.map_err(|why| {
         format!(
             "the offsets of the groups cannot be read: {why}. Choose an older cut with --at, or restore only the records with --without-groups"

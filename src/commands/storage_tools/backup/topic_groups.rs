@@ -34,8 +34,7 @@ pub(super) fn describe(groups: &[GroupOffsets], topic: &str, name: &str) -> Stri
         return "No group had offsets for it.".to_owned();
     }
     let mut lines = vec![
-        "Before anyone can read it, these groups get their offsets of that time, by partition:"
-            .to_owned(),
+        "Before anyone can read it, these groups get their offsets back, by partition:".to_owned(),
     ];
     for group in groups {
         let offsets = group.partitions.iter();

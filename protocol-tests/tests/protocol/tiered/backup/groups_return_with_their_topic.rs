@@ -172,3 +172,34 @@ fn a_share_group_with_a_member_continues_at_its_start_offset() {
     let fetched = Session::new(&node.broker, "workers", partition).fetch_some();
     assert_eq!(fetched.records[0].0, 6);
 }
+
+#[test]
+fn commits_between_the_last_cut_and_the_deletion_count() {
+    skip_unless_barnabas!();
+    let site = Site::new();
+    // Cuts are saved only when the node starts or stops.
+    let mut node = site.prepare(&[("backup.interval.ms", "3600000")]);
+    let client = &mut node.start();
+    wait_until("the first cut is saved", || {
+        !site.objects("cuts").is_empty()
+    });
+    client.create_topic("t", 1);
+    write(client, 0..10);
+    commit(client, "g", 3);
+    node.broker.stop();
+    let cuts = site.objects("cuts").len();
+    let client = &mut node.start();
+    wait_until("a cut follows the start", || {
+        site.objects("cuts").len() > cuts
+    });
+    commit(client, "g", 7);
+    delete_topic(client, "t");
+    client.create_topic("t", 1);
+    commit(client, "g", 0);
+    delete_topic(client, "t");
+    node.broker.stop();
+
+    let client = &mut node.start();
+    node.expect("restore --topic t --execute", 0, &["group g: 0=7"]);
+    assert_eq!(stable_offset(client, "g", "t"), Some(7));
+}
