@@ -1,4 +1,4 @@
-//! The continuous backup under failovers and faults of the store. Each complete cut is read when it
+//! The continuous backup under failovers, moves and faults of the store. Each complete cut is read when it
 //! appears, and `restored` compares it with the history at the end.
 
 use std::cell::{Cell, RefCell};
@@ -19,14 +19,16 @@ use crate::restored::{self, Restored};
 use crate::store::Changes;
 use crate::store::Health;
 use crate::tiered_topic::{self, poll};
-use crate::topics::TOPIC;
+use crate::topics::{TOPIC, TRANSACTIONAL_TOPIC};
 use crate::world::{PROGRESS_TIMEOUT, World, complete_within};
 use crate::{admin, consumer, faults, producer, transactional_producer};
 use barnabas_backup::catalog::CutName;
 use barnabas_backup::{Archive, Key};
 use barnabas_base::logging::info;
 use barnabas_config::BrokerConfig;
-use barnabas_metadata::names::{REMOTE_LOG_METADATA_TOPIC, TRANSACTION_STATE_TOPIC};
+use barnabas_metadata::names::{
+    GROUP_METADATA_TOPIC, REMOTE_LOG_METADATA_TOPIC, TRANSACTION_STATE_TOPIC,
+};
 use barnabas_os::clock;
 use barnabas_os::sim::{self, process};
 use barnabas_tiered_storage::objects::Objects;
@@ -90,6 +92,7 @@ async fn break_and_repair(world: &Rc<World>, watcher: &Watcher<'_>) {
     biased;
     () = break_nodes(world) => {}
     () = break_store(world) => {}
+    () = move_partitions(world) => {}
     }
     world.store.content().health = Health::Good;
     world.is_repaired.set(true);
@@ -167,6 +170,32 @@ async fn break_nodes(world: &World) {
             node.start();
         }
         world.settle().await;
+    }
+}
+
+/// In half of the seeds, partitions get other replicas and leaders around the time of each cut.
+async fn move_partitions(world: &Rc<World>) {
+    if sim::one_in(2) {
+        return std::future::pending().await;
+    }
+    let mut client = Client::new(world);
+    loop {
+        world.fault_is_near.notified().await;
+        for _ in 0..3 {
+            let topic = sim::pick(&[
+                TOPIC,
+                TRANSACTIONAL_TOPIC,
+                COMPACTED_TOPIC,
+                TIERED_TOPIC,
+                GROUP_METADATA_TOPIC,
+                TRANSACTION_STATE_TOPIC,
+            ]);
+            let replicas = sim::shuffled(world.cluster.brokers());
+            let request = admin::reassignment((topic, 0), Some(&replicas[..REPLICATION_FACTOR]));
+            client.call(client.any_broker(), &request).await;
+            sleep_ms(0..=30).await;
+            admin::elect_preferred_leaders(&mut client).await;
+        }
     }
 }
 
