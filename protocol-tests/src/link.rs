@@ -40,6 +40,7 @@ struct State {
     /// The bytes that may still pass towards the target before the link is cut.
     bytes_left: Option<usize>,
     forwarded_bytes: usize,
+    returned_bytes: usize,
     accepted: usize,
     open: BTreeMap<usize, OpenConnection>,
 }
@@ -154,6 +155,11 @@ impl Link {
     pub fn forwarded_bytes(&self) -> usize {
         self.shared.state().forwarded_bytes
     }
+
+    /// The number of bytes that were forwarded from the target so far.
+    pub fn returned_bytes(&self) -> usize {
+        self.shared.state().returned_bytes
+    }
 }
 
 impl Drop for Link {
@@ -244,6 +250,9 @@ impl Shared {
             }
             if is_inward && !self.state().count_forwarded(len) {
                 return self.set_mode(Mode::Refuse);
+            }
+            if !is_inward {
+                self.state().returned_bytes += len;
             }
             if to.write_all(&chunk[..len]).is_err() {
                 break;

@@ -297,6 +297,7 @@ fn one_node_becomes_three_and_these_become_one() {
     cluster.create_topic("strict", 1, 3, &[("min.insync.replicas", "2")]);
     for (end, leader) in [(10, 3), (12, 1)] {
         cluster.move_partition("t", &[leader]);
+        cluster.wait_until_in_sync("t");
         let client = &mut cluster.connect(leader);
         wait_for_offset(client, LATEST, end);
         write(client, end..end + 2);

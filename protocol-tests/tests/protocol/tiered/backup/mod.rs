@@ -1,7 +1,10 @@
 //! The backup and the restore, with a store in a directory.
 
 mod a_cluster_comes_back;
+mod a_restore_is_a_job;
 mod a_topic_comes_back;
+mod cuts_follow_the_changes;
+mod damage_costs_only_itself;
 mod groups_return_with_their_topic;
 mod site;
 mod the_plan_says_what_differs;
