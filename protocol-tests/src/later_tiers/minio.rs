@@ -7,6 +7,7 @@ use std::process::Command;
 use tempfile::TempDir;
 
 use crate::Broker;
+use crate::log_dirs::names_in;
 use crate::ports::free_port;
 use crate::process::{Output, RunningProgram, run};
 use crate::tools::tools_dir;
@@ -25,7 +26,7 @@ pub struct Minio {
     port: u16,
     /// It is dropped before its directory.
     server: RunningProgram,
-    _directory: TempDir,
+    directory: TempDir,
 }
 
 impl Minio {
@@ -49,7 +50,7 @@ impl Minio {
         let minio = Self {
             port,
             server: RunningProgram::start("MinIO", &mut command),
-            _directory: directory,
+            directory,
         };
         wait_until("MinIO serves its bucket", || {
             assert_eq!(minio.server.exit(), None, "{}", minio.server.output());
@@ -74,6 +75,20 @@ impl Minio {
 
     pub fn text_of(&self, key: &str) -> String {
         self.get(key).expect_success().text()
+    }
+
+    /// The names of all objects in a folder, however many there are, in ascending order.
+    pub fn names_in(&self, folder: &str) -> Vec<String> {
+        let mut names = names_in(&self.directory.path().join("data/tier").join(folder));
+        names.sort();
+        names
+    }
+
+    pub fn delete(&self, key: &str) {
+        let mut curl = Command::new("curl");
+        curl.args(["--request", "DELETE"]);
+        curl.args(curl_arguments(&self.address(), key));
+        run("curl", &mut curl, b"", LIMIT).expect_success();
     }
 
     /// Writes an object again with one other byte.

@@ -39,18 +39,22 @@ impl Machines {
         self.start_first(id, &nodes);
     }
 
-    /// Restores the continuous backup on the controller `id`, and starts the empty `nodes`. Returns
-    /// the time of the cut in milliseconds.
-    pub fn restore_cluster(&mut self, id: i32, nodes: &[i32]) -> i64 {
-        self.list_voters();
+    /// Restores the continuous backup on the controller `id`, and returns the output of the command.
+    pub fn restore_first_controller(&mut self, id: i32) -> String {
         let mut output = String::new();
         for line in Page::read("operate/backups.md").commands(("Restore a cluster", 0)) {
             output = self.run_command(id, line);
         }
+        output
+    }
+
+    /// Starts the `nodes` after a restore with this output on the controller `id`. Returns the time of
+    /// the cut in milliseconds.
+    pub fn start_restored(&mut self, id: i32, nodes: &[i32], output: &str) -> i64 {
         println!("{output}");
         self.start_first(id, nodes);
-        let (_, rest) = output.split_once("The cut of ").expect(&output);
-        let (time, _) = rest.split_once(' ').expect(&output);
+        let (_, rest) = output.split_once("The cut of ").expect(output);
+        let (time, _) = rest.split_once(' ').expect(output);
         self.ask(&format!("date -d {time} +%s%3N")).parse().unwrap()
     }
 

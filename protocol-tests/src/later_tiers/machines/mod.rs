@@ -284,7 +284,8 @@ impl Machines {
         }
     }
 
-    fn start(&self, id: i32, line: &str) -> RunningProgram {
+    /// Starts a command on the machine of a node.
+    pub fn start(&self, id: i32, line: &str) -> RunningProgram {
         let mut brokers = self.cluster.running_brokers();
         brokers.retain(|it| *it != id);
         if brokers.is_empty() {

@@ -6,6 +6,7 @@ use std::fs;
 use std::time::{Duration, Instant};
 
 use super::journal::Journal;
+use super::troubled_restores::Trouble;
 use super::{Opening, Shop, Step, applications, checker, declare};
 use crate::broker::BACKUP_KEY_FILE;
 use crate::failure::time_limit;
@@ -42,6 +43,8 @@ pub struct Disasters {
     pub loss_max: Duration,
     /// Before each disaster, the shop works for this time and up to as long again.
     pub uptime: Duration,
+    /// What goes wrong during the restores, in turn.
+    pub troubles: &'static [Trouble],
 }
 
 impl Disasters {
@@ -73,7 +76,10 @@ impl Disasters {
             }
             let disaster_ms = now_ms();
             let lines = destroy(&mut shop);
-            let cut_ms = shop.machines.restore_cluster(NODES[number % 3], &NODES);
+            let first = NODES[number % 3];
+            let trouble = self.troubles[(number - 1) % self.troubles.len()];
+            let output = trouble.restore(&mut shop, first, &mut random);
+            let cut_ms = shop.machines.start_restored(first, &NODES, &output);
             let loss = Duration::from_millis((disaster_ms - cut_ms).try_into().unwrap_or(0));
 
             lines
@@ -91,7 +97,7 @@ impl Disasters {
                 shop.take(&Step::outage("disasters", |_| {}));
             }
             println!(
-                "disaster {number} lost {loss:?}, and took {:.1?}",
+                "disaster {number} with {trouble:?} lost {loss:?}, and took {:.1?}",
                 start.elapsed()
             );
         }

@@ -23,6 +23,7 @@ pub mod power_cuts;
 mod services;
 pub mod soak;
 mod steps;
+pub mod troubled_restores;
 mod workload;
 
 use std::path::Path;
@@ -81,7 +82,7 @@ pub struct Shop {
     services: Services,
     disks: Option<Disks>,
     pub machines: Machines,
-    _store: Minio,
+    store: Minio,
 }
 
 impl Shop {
@@ -123,7 +124,7 @@ impl Shop {
             services: Services::default(),
             disks,
             machines,
-            _store: store,
+            store,
         };
         shop.take(&Step::service("opening", |_| {}));
         Some(shop)
