@@ -324,13 +324,17 @@ impl Cut {
         image.ok_or_else(|| Fault::LaterFormat(self.name().to_string()))
     }
 
+    pub(crate) fn has_base(&self) -> bool {
+        self.base.objects > 0
+    }
+
     pub(crate) fn packs(&self) -> impl Iterator<Item = &Pack> {
         let own = self
             .logs
             .iter()
             .flat_map(SavedLog::copies)
             .flat_map(|it| &it.own);
-        let base = Some(&self.base).filter(|it| it.objects > 0);
+        let base = self.has_base().then_some(&self.base);
         own.map(|it| &it.pack).chain(&self.shared).chain(base)
     }
 

@@ -4,6 +4,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use super::service::Backup;
 use crate::archive::{Archive, BASE_COPIES, compress};
 use crate::cut::{Cut, Pack, SavedMetadata};
 use crate::difference::Difference;
@@ -34,6 +35,16 @@ struct Base {
     spent_bytes: i64,
 }
 
+impl Backup {
+    /// Whether the next coordinator can read a difference. That can be any broker, and version 0.6.0
+    /// cannot. A single node that stops may be about to be downgraded to it.
+    pub(super) fn allows_difference(&self) -> bool {
+        let image = self.tiered.metadata().image;
+        let brokers = image.brokers.sorted();
+        brokers.iter().all(|it| it.reads_backup_differences()) && !*self.is_stopping.borrow()
+    }
+}
+
 impl CutWriter {
     /// The metadata of an image as a cut stores it. It is encoded only if it has changed.
     pub(super) fn metadata_of(&mut self, image: &Arc<MetadataImage>) -> &SavedMetadata {
@@ -48,15 +59,12 @@ impl CutWriter {
     pub(super) async fn choose_base(
         &mut self,
         cut: &mut Cut,
-        image: &MetadataImage,
+        allows_difference: bool,
         lost: &BTreeSet<Uuid>,
     ) -> Result<(), Fault> {
         cut.base = Pack::default();
-        // Any broker can become the coordinator, and must then read the last cut.
-        let brokers = image.brokers.sorted();
-        let is_readable = brokers.iter().all(|it| it.reads_backup_differences());
         let items = cut.logs.len() + cut.metadata.len() + cut.shared.len();
-        if !is_readable || items < ITEMS_FOR_A_BASE {
+        if !allows_difference || items < ITEMS_FOR_A_BASE {
             self.base = None;
             return Ok(());
         }

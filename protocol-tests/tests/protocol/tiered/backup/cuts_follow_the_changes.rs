@@ -4,7 +4,6 @@ use std::fs;
 use std::path::Path;
 
 use protocol_tests::skip_unless_barnabas;
-use protocol_tests::topics::delete_topic;
 
 use super::site::Site;
 use crate::tiered::numbered::{assert_log, write};
@@ -62,13 +61,20 @@ fn a_base_stays_for_as_long_as_a_cut_needs_it() {
         !first_base.exists()
     });
     node.wait_for_cut();
-    node.broker.stop();
+    node.broker.kill();
     node.expect("backup verify", 0, &["is intact"]);
 
-    // A small cluster needs none.
-    delete_topic(&mut node.start(), "wide");
+    // The last cut before a stop needs none, so an earlier release can continue it.
+    node.start();
     node.wait_for_cut();
-    node.destroy();
+    node.broker.stop();
+    for object in site.objects("packs") {
+        if object.extension().unwrap() == "1" {
+            fs::remove_file(object.with_extension("0")).unwrap();
+            fs::remove_file(object).unwrap();
+        }
+    }
+    fs::remove_dir_all(node.broker.log_dir()).unwrap();
     assert_log(&mut node.restore(""), 0..end);
 }
 
