@@ -8,9 +8,12 @@ use protocol_tests::log_dirs::compacted_up_to;
 use protocol_tests::metrics::MetricsEndpoint;
 use protocol_tests::skip_unless_barnabas;
 use protocol_tests::topics::{TOPIC, create_topic, delete_records, delete_topic, describe_request};
-use protocol_tests::transactions::{TransactionVersion, TransactionalProducer, read_committed};
+use protocol_tests::transactions::{
+    GROUP, TransactionVersion, TransactionalProducer, find_coordinator, read_committed,
+    stable_offset,
+};
 use protocol_tests::wait::wait_until;
-use protocol_tests::wire::{Connection, produce_in_sequence, raw_frame};
+use protocol_tests::wire::{Connection, commit_request, produce_in_sequence, raw_frame};
 
 use super::site::{EAGERLY_COMPACTED, Site, put, table, wait_for_cut};
 use crate::tiered::numbered::{LITTLE_LOCAL, SMALL_SEGMENTS, TIERED, assert_log, write};
@@ -35,6 +38,10 @@ fn a_deleted_tiered_topic_returns_to_all_its_replicas() {
     write(client, 0..10);
     wait_for_offset(client, EARLIEST_LOCAL, 9);
     assert_eq!(delete_records(client, "t", 3).0, 0);
+    let coordinator = &mut cluster.connect(find_coordinator(client, GROUP, "g"));
+    wait_until("the offset is committed", || {
+        coordinator.call(8, &commit_request("g", "t", 7)).topics[0].partitions[0].error_code == 0
+    });
     wait_for_cut(cluster.node(2), metrics);
     delete_topic(client, "t");
     wait_for_cut(cluster.node(2), metrics);
@@ -51,6 +58,9 @@ fn a_deleted_tiered_topic_returns_to_all_its_replicas() {
         0,
         &["is restored"],
     );
+    wait_until("the group has its offset", || {
+        stable_offset(coordinator, "g", "t") == Some(7)
+    });
     let follower = cluster.leader("t", 0) % 3 + 1;
     cluster.move_partition("t", &[follower]);
     let client = &mut cluster.connect(follower);

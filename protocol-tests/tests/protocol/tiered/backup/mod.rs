@@ -12,6 +12,7 @@ mod trouble_spares_the_backup;
 
 #[cfg(feature = "later-tiers")]
 mod second {
+    mod a_restore_needs_space;
     mod applications_go_on;
     mod mistakes_can_be_undone;
     mod uploads_are_paced;

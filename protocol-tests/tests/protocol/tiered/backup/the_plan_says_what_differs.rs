@@ -7,7 +7,8 @@ use protocol_tests::users::create_user;
 use protocol_tests::wire::now_ms;
 
 use super::site::Site;
-use crate::tiered::numbered::write;
+use crate::tiered::numbered::{LITTLE_LOCAL, SMALL_SEGMENTS, TIERED, write};
+use crate::tiered::reads::{EARLIEST_LOCAL, wait_for_offset};
 
 #[test]
 fn an_earlier_cut_is_compared_with_the_newest_one() {
@@ -15,7 +16,7 @@ fn an_earlier_cut_is_compared_with_the_newest_one() {
     let site = Site::new();
     let mut node = site.prepare(&[AUTHORIZER, ALLOW_EVERYONE]);
     let client = &mut node.start();
-    client.create_topic("t", 1);
+    create_topic(client, "t", &[SMALL_SEGMENTS, TIERED, LITTLE_LOCAL]);
     create_topic(client, "brief", &[("retention.ms", "1")]);
     create_user(client, "ann", "leaked");
     acls::create(client, [acl("Allow Read Topic secrets")]);
@@ -23,6 +24,7 @@ fn an_earlier_cut_is_compared_with_the_newest_one() {
     let at = now_ms();
     node.wait_for_cut();
     write(client, 0..3);
+    wait_for_offset(client, EARLIEST_LOCAL, 2);
     set_option(client, "t", "segment.ms", "86400000");
     delete_topic(client, "brief");
     client.create_topic("shop-totals-changelog", 1);
@@ -46,6 +48,7 @@ fn an_earlier_cut_is_compared_with_the_newest_one() {
             "Users that are lost:\n    bob\n",
             "Users whose former passwords return:\n    ann\n",
             "Deleted ACLs that return:\n    ALLOW User:ANONYMOUS from * to READ on TOPIC:LITERAL:secrets\n",
+            "that this cut does not use, of t.",
             "all restored records in brief",
             "The backup shows these: the owner of shop-totals-changelog.",
         ],
