@@ -8,8 +8,8 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use futures_util::{FutureExt, StreamExt, stream};
 use http_body_util::{BodyExt, StreamBody};
-use hyper::Method;
 use hyper::body::Frame;
+use hyper::{Method, StatusCode};
 use object_store::ClientOptions;
 use object_store::client::{
     HttpClient, HttpConnector, HttpError, HttpErrorKind, HttpRequest, HttpResponse,
@@ -30,6 +30,8 @@ const SILENCE_TIMEOUT: Duration = Duration::from_secs(30);
 const SLOWEST_BYTES_PER_SECOND: u64 = 200 << 10;
 /// A server hashes and writes this much in under a millisecond.
 const PACED_PIECE_BYTES: usize = 64 << 10;
+/// Cloudflare R2 and Google Cloud Storage accept one write per second to a key.
+const THROTTLING_PAUSE: Duration = Duration::from_secs(1);
 
 #[derive(Clone, Debug)]
 pub(super) struct Connections(reqwest::Client);
@@ -99,6 +101,10 @@ impl HttpService for Connections {
             .headers(head.headers)
             .body(body);
         let response = within(limit + sending_time, request.send()).await?;
+        // The crate repeats the request, but its own pauses can add up to less than a second.
+        if response.status() == StatusCode::TOO_MANY_REQUESTS {
+            clock::sleep(THROTTLING_PAUSE).await;
+        }
         // A slow response goes on for as long as its bytes arrive.
         let next_frame = move |mut body: reqwest::Body| async move {
             let frame = within(limit, async { body.frame().await.transpose() }).await?;

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use protocol_tests::log_dirs::utf8;
 use protocol_tests::minio::{OWNER, URL, prepare_broker, start_broker};
-use protocol_tests::topics::delete_topic;
+use protocol_tests::topics::{create_topic, delete_topic};
 use protocol_tests::wait::{pause, wait_until};
 use protocol_tests::wire::Connection;
 use protocol_tests::{certificates, skip_unless_barnabas};
@@ -20,7 +20,7 @@ use rustls::{ServerConfig, ServerConnection, StreamOwned};
 use crate::remote_s3::proxy::{
     ALL, Filter, Proxy, READS_OF_RECORDS, SECOND_PARTS, Trouble, read_head,
 };
-use crate::remote_s3::topic::{LARGE, SMALL};
+use crate::remote_s3::topic::{LARGE, SMALL, TIERED};
 use crate::tiered::expect_of;
 
 const CHECK: &str = "tiered check-store";
@@ -68,6 +68,24 @@ fn a_server_without_bulk_deletion() {
         proxy.begin(BULK_DELETIONS, Trouble::Refuse(status, "NoSuchKey"));
         expect_of(&node, CHECK, 0, &[]);
     }
+}
+
+#[test]
+fn a_server_with_one_write_per_second_to_a_key() {
+    let minio = start_minio!();
+    let proxy = Proxy::to(&minio);
+    let node = start_broker(&proxy.address);
+    node.wait_for_log("tiered storage is ready");
+    let owner_writes: Filter = |it| WRITES(it) && it.contains(OWNER);
+    proxy.begin(owner_writes, Trouble::Refuse(429, "SlowDown"));
+    let mut client = Connection::open(&node);
+    create_topic(&mut client, SMALL.name, &SMALL.options(&TIERED));
+    SMALL.write(&mut client, 0..25);
+    proxy.wait_for_hit();
+    pause(Duration::from_millis(1500));
+    proxy.mend();
+    SMALL.wait_for_local_start(&mut client, 20);
+    assert!(!node.output().contains("error 429"), "{}", node.output());
 }
 
 #[test]
