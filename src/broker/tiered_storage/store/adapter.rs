@@ -74,16 +74,26 @@ impl Adapter {
         let version = self.version_with(&path, &former).await?;
         if version.e_tag.is_some() {
             let payload = content.clone().into();
-            let mode = PutMode::Update(version);
+            let mode = PutMode::Update(version.clone());
             match self.inner.put_opts(&path, payload, mode.into()).await {
                 Ok(_) => return Ok(()),
-                // Some servers answer every condition as if it had failed.
+                // Some servers answer every condition as if it had failed. If the ETag has changed,
+                // it really has: Azure gives a new one even to a write of the same content.
                 Err(error) if may_refuse_condition(&error) => {
-                    self.version_with(&path, &former).await?;
+                    if self.version_with(&path, &former).await?.e_tag != version.e_tag {
+                        return Err(StoreError::Changed);
+                    }
                 }
-                // The crate reports a conflict with concurrent writes in this way.
-                Err(object_store::Error::AlreadyExists { .. }) => return Err(StoreError::Changed),
-                Err(error) => return Err(reduce(error)),
+                Err(error) => {
+                    let error = reduce(error);
+                    // The crate reports a conflict with concurrent writes in this way.
+                    let is_conflict = error == StoreError::Exists;
+                    return Err(if is_conflict {
+                        StoreError::Changed
+                    } else {
+                        error
+                    });
+                }
             }
         }
         self.put(key, content).await.map(drop)
