@@ -22,7 +22,7 @@
 //!   copy deletes nothing while its original may return (`owner`).
 //!
 //! The store:
-//! - `store`: a directory or an S3 bucket.
+//! - `store`: a directory, an S3 bucket or an Azure container.
 //! - `objects`: the objects of a segment, with a deadline for each request.
 //! - `indexes`: the object that a reader of a segment needs first.
 //! - `trial`: tries all requests that a store must support.

@@ -69,8 +69,7 @@ impl TieredStorage {
             Err(_) => format!("it has not responded within {} s", START_TIMEOUT.as_secs()),
         };
         let config = self.links.options.startup_config();
-        let endpoint =
-            Some(config.remote_log_storage_s3_endpoint.as_str()).filter(|it| !it.is_empty());
+        let endpoint = Some(self.location.endpoint(config)).filter(|it| !it.is_empty());
         error!(%store, endpoint, "remote storage cannot be used yet, so records stay on the disks: {cause}");
         Ok(())
     }

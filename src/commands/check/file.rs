@@ -106,7 +106,7 @@ fn check_settings(start: &StartArgs, file: &str, mut settings: Vec<Setting>, rep
             }
             Step::Store => {
                 "Correct the options or files that the message names. The check needs the user, the \
-                 mounts and the AWS_* variables of the node."
+                 mounts and the AWS_* or AZURE_* variables of the node."
             }
             Step::Tls | Step::Sasl => {
                 "Correct the options or files that the message names. The check needs the user and \

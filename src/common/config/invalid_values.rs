@@ -19,6 +19,7 @@ const LATER_OPTIONS: &[&str] = &[
     "backup.enable",
     "backup.interval.ms",
     "backup.retention.ms",
+    "remote.log.storage.azure.metadata.service.enable",
     "remote.log.storage.move.delay.ms",
     "remote.log.storage.read.only",
     "remote.log.storage.s3.checksum.enable",

@@ -161,7 +161,7 @@ mod tests {
             .lines()
             .filter(|line| line.starts_with("| `"))
             .collect();
-        assert_eq!(rows.len(), 506);
+        assert_eq!(rows.len(), 512);
         for row in rows {
             assert_eq!(row.matches('|').count(), 7, "{row}");
         }

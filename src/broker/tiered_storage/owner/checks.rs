@@ -330,9 +330,8 @@ impl TieredStorage {
         let store_id = match &self.location {
             // The same path may lead to another directory on each machine.
             StoreLocation::Directory(_) => random::random_uuid(),
-            bucket @ StoreLocation::Bucket { .. } => {
-                let endpoint = &config.remote_log_storage_s3_endpoint;
-                record::id_of_bucket(cluster_id, endpoint, &bucket.to_string())
+            bucket @ (StoreLocation::Bucket { .. } | StoreLocation::Container(_)) => {
+                record::id_of_bucket(cluster_id, bucket.endpoint(config), &bucket.to_string())
             }
         };
         let claimed = Owner::new(cluster_id, store_id, Usage::Unused);

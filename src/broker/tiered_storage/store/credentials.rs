@@ -10,15 +10,13 @@ use object_store::aws::{AmazonS3Builder, AmazonS3ConfigKey, AwsCredential};
 use object_store::{CredentialProvider, StaticCredentialProvider};
 use parking_lot::Mutex;
 
+use super::Variables;
 use barnabas_base::logging::warn;
 use barnabas_config::{BrokerConfig, encoding};
 use barnabas_os::disk::Disk;
 use barnabas_os::{clock, tasks};
 
 const LOGGER: &str = "barnabas::tiered::store::credentials";
-
-/// Returns the value of an environment variable that is not empty.
-pub(super) type Variables<'a> = &'a dyn Fn(&str) -> Option<String>;
 
 const FILE_BYTES_MAX: u64 = 1 << 20;
 const FILE_AGE_MAX: Duration = Duration::from_secs(60);

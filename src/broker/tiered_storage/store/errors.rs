@@ -1,7 +1,7 @@
 //! Reduces an error of the crate `object_store` to its cause. The whole text has the body of the
 //! response, in which a server may repeat keys and tokens.
 //!
-//! That crate exposes the HTTP status and the S3 error code only in the text of an error, so they
+//! That crate exposes the HTTP status and the error code only in the text of an error, so they
 //! are parsed from there.
 
 use std::error::Error;
@@ -9,7 +9,7 @@ use std::error::Error;
 use super::interface::StoreError;
 
 /// The codes of S3 that a wrong option causes.
-const HINTS: [(&str, &str); 8] = [
+const S3_HINTS: [(&str, &str); 8] = [
     ("NoSuchBucket", "the bucket does not exist"),
     (
         "InvalidAccessKeyId",
@@ -28,8 +28,40 @@ const HINTS: [(&str, &str); 8] = [
     ),
     ("RequestTimeTooSkewed", "the clock of this machine is wrong"),
 ];
-const UNKNOWN_ISSUER: &str =
-    "the authority of the server's certificate is unknown: set remote.log.storage.s3.ca.file";
+/// The same for Azure.
+const AZURE_HINTS: [(&str, &str); 10] = [
+    ("ContainerNotFound", "the container does not exist"),
+    ("ContainerBeingDeleted", "the container is being deleted"),
+    (
+        "AuthenticationFailed",
+        "the account key or SAS token is wrong or has expired, or the clock of this machine is wrong",
+    ),
+    ("InvalidAuthenticationInfo", "the credentials are wrong"),
+    (
+        "AuthorizationFailure",
+        "the credentials are wrong, or the firewall of the account refuses this machine",
+    ),
+    (
+        "AuthorizationPermissionMismatch",
+        "a SAS token must allow reading, writing, listing and deleting, and an identity needs the \
+         role Storage Blob Data Contributor",
+    ),
+    (
+        "AuthorizationResourceTypeMismatch",
+        "the SAS token must cover containers and objects",
+    ),
+    (
+        "KeyBasedAuthenticationNotPermitted",
+        "the account accepts no keys, so use an identity",
+    ),
+    ("BlobArchived", "the object is in the archive tier"),
+    (
+        "BlobImmutableDueToPolicy",
+        "the container must have no immutability policy",
+    ),
+];
+const UNKNOWN_ISSUER: &str = "the authority of the server's certificate is unknown: set \
+    remote.log.storage.s3.ca.file, or remote.log.storage.azure.ca.file for Azure";
 const WRONG_REGION: &str = "check remote.log.storage.s3.region";
 
 pub(super) fn reduce(error: object_store::Error) -> StoreError {
@@ -39,12 +71,16 @@ pub(super) fn reduce(error: object_store::Error) -> StoreError {
     let text = error.to_string();
     let code = code_in(&text);
     if matches!(error, object_store::Error::NotFound { .. })
-        && matches!(code, None | Some("NoSuchKey"))
+        && matches!(code, None | Some("NoSuchKey" | "BlobNotFound"))
     {
         return StoreError::Missing;
     }
-    if matches!(error, object_store::Error::AlreadyExists { .. }) {
+    // The crate reports every status 409 in this way, and Azure has other reasons for it.
+    if matches!(error, object_store::Error::AlreadyExists { .. }) && hint_for(code).is_none() {
         return StoreError::Exists;
+    }
+    if text.contains("Error performing token request") {
+        return StoreError::Failed(describe_login(&text, &innermost));
     }
     StoreError::Failed(describe(&text, &innermost))
 }
@@ -76,7 +112,7 @@ fn code_in(text: &str) -> Option<&str> {
     is_plain.then_some(code)
 }
 
-/// A message without the body of the response: the status, the S3 code and a hint. If there was no
+/// A message without the body of the response: the status, the code and a hint. If there was no
 /// response, it has the innermost cause.
 fn describe(text: &str, innermost: &str) -> String {
     let status = status_in(text);
@@ -98,9 +134,24 @@ fn describe(text: &str, innermost: &str) -> String {
             .flatten()
             .map(|it| format!(" {it}")),
     );
-    let hint = HINTS.iter().find(|(known, _)| Some(*known) == code);
-    description.extend(hint.map(|(_, hint)| format!(": {hint}")));
+    description.extend(hint_for(code).map(|hint| format!(": {hint}")));
     description
+}
+
+/// The same for the request of a token for Azure. Microsoft Entra ID numbers its errors.
+fn describe_login(text: &str, innermost: &str) -> String {
+    let mut description = format!("the identity gets no token: {}", describe(text, innermost));
+    if let Some((_, rest)) = text.split_once("AADSTS") {
+        description.push_str(" AADSTS");
+        description.extend(rest.chars().take_while(char::is_ascii_digit).take(10));
+    }
+    description
+}
+
+fn hint_for(code: Option<&str>) -> Option<&'static str> {
+    let mut hints = S3_HINTS.into_iter().chain(AZURE_HINTS);
+    let (_, hint) = hints.find(|(known, _)| Some(*known) == code)?;
+    Some(hint)
 }
 
 #[cfg(test)]
@@ -132,6 +183,19 @@ mod tests {
             assert_eq!(describe(&text, &text), expected);
         }
         assert_eq!(describe(start, "Connection refused"), "Connection refused");
+    }
+
+    #[test]
+    fn an_archived_blob_is_no_conflict() {
+        let conflict = |code: &str| {
+            reduce(object_store::Error::AlreadyExists {
+                path: "key".to_owned(),
+                source: format!("status code: 409 Conflict: <Code>{code}</Code>").into(),
+            })
+        };
+        assert_eq!(conflict("BlobAlreadyExists"), StoreError::Exists);
+        let cause = conflict("BlobArchived").to_string();
+        assert!(cause.ends_with("is in the archive tier"), "{cause}");
     }
 
     /// The hint depends on the words of the TLS library, so the error comes from a real handshake.

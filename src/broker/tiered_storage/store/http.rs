@@ -10,11 +10,11 @@ use futures_util::{FutureExt, StreamExt, stream};
 use http_body_util::{BodyExt, StreamBody};
 use hyper::body::Frame;
 use hyper::{Method, StatusCode};
-use object_store::ClientOptions;
 use object_store::client::{
     HttpClient, HttpConnector, HttpError, HttpErrorKind, HttpRequest, HttpResponse,
     HttpResponseBody, HttpService,
 };
+use object_store::{BackoffConfig, ClientOptions, RetryConfig};
 use reqwest::redirect::Policy;
 
 use super::interface::{COMPLETION_TIMEOUT, Pace};
@@ -22,6 +22,17 @@ use barnabas_authentication::tls;
 use barnabas_config::OptionValues;
 use barnabas_config::tls::TlsOptions;
 use barnabas_os::clock;
+
+/// Short outages and throttling are bridged here. After longer ones, a job starts again.
+pub(super) const RETRIES: RetryConfig = RetryConfig {
+    backoff: BackoffConfig {
+        init_backoff: Duration::from_millis(50),
+        max_backoff: Duration::from_secs(2),
+        base: 2.0,
+    },
+    max_retries: 4,
+    retry_timeout: Duration::from_secs(45),
+};
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long a server may be silent, beyond the time for sending the body of the request.

@@ -6,10 +6,12 @@
 //! - `staging`: the unfinished files of a store in a directory.
 //! - `s3`: the address of a bucket.
 //! - `credentials`: its keys.
-//! - `http`: the connections to it.
+//! - `azure`: the same for a container of Azure Blob Storage.
+//! - `http`: the connections to both.
 //! - `stand_in`: the store of a simulation.
 
 mod adapter;
+mod azure;
 mod credentials;
 mod errors;
 mod http;
@@ -35,21 +37,32 @@ use barnabas_config::BrokerConfig;
 use barnabas_config::remote_store::{StoreLocation, URL_OPTION};
 use barnabas_os::disk::Disk;
 
+/// Returns the value of an environment variable that is not empty.
+type Variables<'a> = &'a dyn Fn(&str) -> Option<String>;
+
 /// Creates the client of a store, without a request to it. Blocks on disk I/O.
 pub fn open(location: &StoreLocation, config: &BrokerConfig) -> Result<Arc<dyn Store>, String> {
     #[cfg(any(test, feature = "sim"))]
     if let Some(store) = stand_in::installed() {
         return Ok(store);
     }
+    let variable = |name: &str| std::env::var(name).ok().filter(|it| !it.is_empty());
     let opened = match location {
         StoreLocation::Directory(path) => open_directory(path.as_ref(), config),
         StoreLocation::Bucket { name, prefix } => {
-            let variable = |name: &str| std::env::var(name).ok().filter(|it| !it.is_empty());
             let in_prefix = |bucket| PrefixStore::new(bucket, prefix.as_str());
             s3::open(name, config, &variable).map(|[bucket, single_deletes]| Adapter {
                 inner: Arc::new(in_prefix(bucket)),
                 transfers: Transfers::on_several_cores(),
                 single_deletes: Some(Box::new(in_prefix(single_deletes))),
+                directory: None,
+            })
+        }
+        StoreLocation::Container(container) => {
+            azure::open(container, config, &variable).map(|client| Adapter {
+                inner: Arc::new(PrefixStore::new(client, container.prefix.as_str())),
+                transfers: Transfers::on_several_cores(),
+                single_deletes: None,
                 directory: None,
             })
         }
@@ -70,7 +83,9 @@ pub fn open_existing(
         StoreLocation::Directory(path) if !Disk.exists(path.as_ref()) => Err(format!(
             "{URL_OPTION}={location} cannot be used: the directory does not exist"
         )),
-        StoreLocation::Directory(_) | StoreLocation::Bucket { .. } => open(location, config),
+        StoreLocation::Directory(_)
+        | StoreLocation::Bucket { .. }
+        | StoreLocation::Container(_) => open(location, config),
     }
 }
 

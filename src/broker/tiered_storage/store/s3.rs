@@ -1,12 +1,9 @@
 //! The client of a bucket, from the options of the node and the usual variables.
 
-use std::time::Duration;
-
 use object_store::aws::{AmazonS3, AmazonS3Builder, Checksum};
-use object_store::{BackoffConfig, RetryConfig};
 
-use super::credentials::{self, Variables};
-use super::http::Connections;
+use super::http::{Connections, RETRIES};
+use super::{Variables, credentials};
 use barnabas_base::logging::warn;
 use barnabas_config::BrokerConfig;
 use barnabas_config::remote_store::check_endpoint;
@@ -14,17 +11,6 @@ use barnabas_config::remote_store::check_endpoint;
 const LOGGER: &str = "barnabas::tiered::store::s3";
 
 const ENCRYPTIONS: [&str; 3] = ["AES256", "aws:kms", "aws:kms:dsse"];
-
-/// Short outages and throttling are bridged here. After longer ones, a job starts again.
-const RETRIES: RetryConfig = RetryConfig {
-    backoff: BackoffConfig {
-        init_backoff: Duration::from_millis(50),
-        max_backoff: Duration::from_secs(2),
-        base: 2.0,
-    },
-    max_retries: 4,
-    retry_timeout: Duration::from_secs(45),
-};
 
 /// Returns the client, and a second one that deletes each object with a request of its own.
 pub(super) fn open(

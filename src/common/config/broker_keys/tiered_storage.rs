@@ -18,7 +18,7 @@ macro_rules! tiered_storage_keys {
     /// Whether topics can keep old segments in remote storage. `remote.log.storage.url` implies it.
     "remote.log.storage.system.enable"
         remote_log_storage_system_enable: bool = "false", Any, ReadOnly;
-    /// The store of tiered topics: `file:///DIRECTORY` or `s3://BUCKET/PREFIX`.
+    /// The store of tiered topics: `file:///DIRECTORY`, `s3://BUCKET/PREFIX` or `az://CONTAINER/PREFIX`.
     "remote.log.storage.url" remote_log_storage_url: String = "", Any, ReadOnly, Own;
     /// Whether this node never writes to the store or deletes from it, as in the rehearsal of a restore.
     "remote.log.storage.read.only" remote_log_storage_read_only: bool = "false", Any, ReadOnly, Own;
@@ -57,6 +57,25 @@ macro_rules! tiered_storage_keys {
     "remote.log.storage.s3.encryption" remote_log_storage_s3_encryption: String = "", Any, ReadOnly, Own;
     /// The KMS key of that encryption. It implies `aws:kms`.
     "remote.log.storage.s3.kms.key.id" remote_log_storage_s3_kms_key_id: String = "", Any, ReadOnly, Own;
+    /// The Azure storage account, unless the URL names it; by default `AZURE_STORAGE_ACCOUNT_NAME`.
+    "remote.log.storage.azure.account.name"
+        remote_log_storage_azure_account_name: String = "", Any, ReadOnly, Own;
+    /// The key of that account; by default `AZURE_STORAGE_ACCOUNT_KEY`.
+    "remote.log.storage.azure.account.key"
+        remote_log_storage_azure_account_key: Option<Password> = Null, Any, ReadOnly, Own;
+    /// A shared access signature to use instead of the key; by default `AZURE_STORAGE_SAS_TOKEN`.
+    "remote.log.storage.azure.sas.token"
+        remote_log_storage_azure_sas_token: Option<Password> = Null, Any, ReadOnly, Own;
+    /// The address of the account's blob service; by default `AZURE_STORAGE_ENDPOINT`, or else
+    /// `https://ACCOUNT.blob.core.windows.net`.
+    "remote.log.storage.azure.endpoint"
+        remote_log_storage_azure_endpoint: String = "", Any, ReadOnly, Own;
+    /// Whether a node without credentials asks Azure's metadata service for those of its managed identity.
+    "remote.log.storage.azure.metadata.service.enable"
+        remote_log_storage_azure_metadata_service_enable: bool = "false", Any, ReadOnly, Own;
+    /// A PEM file with CA certificates to trust for Azure, in addition to the system's.
+    "remote.log.storage.azure.ca.file"
+        remote_log_storage_azure_ca_file: String = "", Any, ReadOnly, Own;
     /// The number of partitions of `__remote_log_metadata`, the list of remote segments.
     "rlmm.config.remote.log.metadata.topic.num.partitions"
         rlmm_config_remote_log_metadata_topic_num_partitions: i32 = "50", AtLeast(1), ReadOnly, Own;
