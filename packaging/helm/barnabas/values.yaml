@@ -108,11 +108,13 @@ console:
 
 # The store for tiered topics and the backup.
 bucket:
-  # Such as s3://my-bucket/my-cluster.
+  # Such as s3://my-bucket/my-cluster, or https://myaccount.blob.core.windows.net/my-container/my-cluster.
   url: ""
   endpoint: ""
+  # Only for S3.
   region: ""
-  # A Secret with AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY.
+  # A Secret with AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or with AZURE_STORAGE_ACCOUNT_KEY or
+  # AZURE_STORAGE_SAS_TOKEN. A workload identity needs none.
   secret: ""
 
 backup:

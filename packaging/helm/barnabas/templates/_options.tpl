@@ -108,8 +108,9 @@ console.allow.anonymous: {{ .Values.console.allowAnonymous | default false }}
 {{- with .Values.bucket.url }}
 remote.log.storage.url: {{ quote . }}
 {{- end }}
+{{- $store := or .Values.bucket.url (get (.Values.config | default dict) "remote.log.storage.url") | toString }}
 {{- with .Values.bucket.endpoint }}
-remote.log.storage.s3.endpoint: {{ quote . }}
+remote.log.storage.{{ ternary "azure" "s3" (regexMatch "^(?i)(az|abfs|adl|wasb|https)" $store) }}.endpoint: {{ quote . }}
 {{- end }}
 {{- with .Values.bucket.region }}
 remote.log.storage.s3.region: {{ quote . }}

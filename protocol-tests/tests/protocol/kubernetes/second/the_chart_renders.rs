@@ -62,6 +62,22 @@ fn the_tools_present_a_certificate_if_the_nodes_ask_for_one() {
 }
 
 #[test]
+fn the_endpoint_goes_to_the_option_of_its_store() {
+    let Some(shell) = Shell::open() else { return };
+    for (url, store) in [
+        ("s3://tier/a", "s3"),
+        ("az://tier/a", "azure"),
+        ("abfss://tier@shop.dfs.core.windows.net/a", "azure"),
+        ("https://shop.blob.core.windows.net/tier/a", "azure"),
+    ] {
+        let arguments = format!("one --set bucket.url={url},bucket.endpoint=http://store");
+        let pod = render(&shell, &arguments, "\n  template:");
+        let option = format!("remote.log.storage.{store}.endpoint=http://store");
+        assert!(pod.contains(url) && pod.contains(&option), "{pod}");
+    }
+}
+
+#[test]
 fn the_number_of_workers_follows_the_cpu_of_a_pod() {
     let Some(shell) = Shell::open() else { return };
     for (values, workers) in [
