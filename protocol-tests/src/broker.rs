@@ -605,11 +605,14 @@ pub fn listener_properties(port: u16, controller_port: u16) -> String {
 }
 
 /// Removes `KAFKA_*` variables from the environment of a broker, which would read them as settings,
-/// and `AWS_*` variables, which could lead it to a real bucket.
+/// and those of AWS and Azure, which could lead it to a real store.
 pub fn without_kafka_variables(command: &mut Command) -> &mut Command {
     for (name, _) in std::env::vars_os() {
         let text = name.to_string_lossy();
-        if text.starts_with("KAFKA_") || text.starts_with("AWS_") {
+        if ["KAFKA_", "AWS_", "AZURE_"]
+            .iter()
+            .any(|it| text.starts_with(it))
+        {
             command.env_remove(name);
         }
     }

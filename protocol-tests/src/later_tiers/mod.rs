@@ -1,6 +1,7 @@
 //! The parts of the harness that the first tier does not need, and so does not compile. The root of
 //! the crate exports them. Their own tests are in the second tier.
 
+pub mod azurite;
 pub mod browser;
 pub mod callgrind;
 pub mod checked_load;

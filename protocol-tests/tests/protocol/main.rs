@@ -35,6 +35,8 @@ mod operations;
 mod procedures;
 mod queues;
 mod registry;
+#[cfg(feature = "later-tiers")]
+mod remote_azure;
 mod remote_operations;
 #[cfg(feature = "later-tiers")]
 mod remote_s3;

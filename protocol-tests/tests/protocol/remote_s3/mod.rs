@@ -11,8 +11,8 @@ macro_rules! start_minio {
     }};
 }
 
-mod proxy;
-mod topic;
+pub(crate) mod proxy;
+pub(crate) mod topic;
 
 mod second {
     mod a_failing_bucket_costs_no_record;

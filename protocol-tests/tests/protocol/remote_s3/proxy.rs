@@ -224,7 +224,7 @@ fn refuse(mut client: &TcpStream, status: u16, code: &str) -> io::Result<()> {
 }
 
 /// Returns the lines before the empty one, and the value of `Content-Length`.
-pub(super) fn read_head(stream: &mut impl BufRead) -> io::Result<(String, usize)> {
+pub(crate) fn read_head(stream: &mut impl BufRead) -> io::Result<(String, usize)> {
     let mut head = String::new();
     let mut length = 0;
     for line in stream.lines() {

@@ -19,5 +19,7 @@ mod second {
 }
 
 #[cfg(feature = "later-tiers")]
+pub(crate) use self::backup::site::wait_for_cut;
+#[cfg(feature = "later-tiers")]
 pub(crate) use self::store::expect_of;
 pub(crate) use self::store::settle_mark;

@@ -6,7 +6,7 @@ mod a_topic_comes_back;
 mod cuts_follow_the_changes;
 mod damage_costs_only_itself;
 mod groups_return_with_their_topic;
-mod site;
+pub(super) mod site;
 mod the_plan_says_what_differs;
 mod trouble_spares_the_backup;
 

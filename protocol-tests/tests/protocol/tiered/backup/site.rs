@@ -123,7 +123,7 @@ impl Node {
 
 /// Waits until the backup has all that was written before this call.
 #[track_caller]
-pub(super) fn wait_for_cut(broker: &Broker, metrics: MetricsEndpoint) {
+pub(crate) fn wait_for_cut(broker: &Broker, metrics: MetricsEndpoint) {
     let begun = Instant::now();
     broker.wait_until("the backup is up to date", || {
         begun.elapsed().as_secs_f64() > metrics.scrape().value(AGE) + 0.1
