@@ -6,7 +6,7 @@ use protocol_tests::log_dirs::{paths_in, with_suffix};
 use protocol_tests::minio::{Minio, OWNER, prepare_broker, set_bucket_and_keys, start_broker};
 use protocol_tests::topics::create_topic;
 use protocol_tests::wait::wait_until;
-use protocol_tests::wire::Connection;
+use protocol_tests::wire::{Connection, metadata};
 
 use crate::remote_s3::proxy::{Proxy, Trouble};
 use crate::remote_s3::topic::{SMALL, TIERED};
@@ -31,6 +31,11 @@ fn a_late_mark_does_not_undo_a_take_over() {
     next.restart();
     create_topic(&mut Connection::open(&next), "t", &TIERED);
     next.wait_for_log("is only read");
+    // Without this topic, a take-over writes no token, and the first cluster to check gets the store.
+    let list = metadata("__remote_log_metadata");
+    next.wait_until("the list of segments exists", || {
+        Connection::open(&next).call(12, &list).topics[0].error_code == 0
+    });
     expect_of(&next, "tiered take-over --execute", 0, &["cluster owns"]);
     proxy.mend();
     former.wait_for_log("is only read");
