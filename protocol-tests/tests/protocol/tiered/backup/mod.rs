@@ -17,3 +17,8 @@ mod second {
     mod mistakes_can_be_undone;
     mod uploads_are_paced;
 }
+
+#[cfg(feature = "later-tiers")]
+mod release {
+    mod releases_share_a_backup;
+}
