@@ -67,12 +67,16 @@ impl Archive {
     /// Lists a folder. There is no overall timeout, because a large bucket takes many requests,
     /// each of which has its own.
     async fn list_in(objects: &Objects, folder: &str) -> Result<Catalog, Fault> {
-        let failed = |source| StoreFault::Store {
-            key: format!("{folder}/"),
-            source,
+        let source = match objects.0.list(folder).await {
+            Ok(listed) => return Ok(Catalog::new(clock::wall_ms(), listed)),
+            // A gateway without its backend responds so to everything. That proves no loss.
+            Err(StoreError::Missing) => {
+                StoreError::Failed("the server has responded with an error 404".to_owned())
+            }
+            Err(source) => source,
         };
-        let listed = objects.0.list(folder).await.map_err(failed)?;
-        Ok(Catalog::new(clock::wall_ms(), listed))
+        let key = format!("{folder}/");
+        Err(StoreFault::Store { key, source }.into())
     }
 
     pub async fn read_cut(&self, name: CutName) -> Result<Cut, Fault> {

@@ -20,6 +20,7 @@ mod second {
     mod killed_nodes_lose_no_remote_record;
     mod many_partitions_share_a_bucket;
     mod other_servers_work;
+    mod restores_cope_with_their_server;
     mod roles_give_keys;
     mod tiered_topics_match_kafka;
     mod wrong_options_are_named;

@@ -15,6 +15,8 @@ pub(super) enum Trouble {
     Delay(Duration),
     /// Responds with this status and this error code of S3.
     Refuse(u16, &'static str),
+    /// Responds with the status 404 and no error code, as a gateway that has lost its backend.
+    NoBackend,
     /// Closes the connection in the middle of the body of the response.
     BreakOff,
     /// Changes the byte in the middle of the body of the response.
@@ -89,6 +91,12 @@ impl Proxy {
         state.hits = 0;
     }
 
+    /// Lets the held requests go on, and begins another trouble before any other request arrives.
+    pub(super) fn replace(&self, filter: Filter, trouble: Trouble) {
+        self.begin(filter, trouble);
+        self.shared.1.notify_all();
+    }
+
     pub(super) fn mend(&self) {
         self.shared.0.lock().unwrap().trouble = None;
         self.shared.1.notify_all();
@@ -157,12 +165,21 @@ impl Proxy {
         match trouble {
             Some(Trouble::Delay(delay)) => pause(delay),
             Some(Trouble::Refuse(status, code)) => return refuse(client, status, code),
+            Some(Trouble::NoBackend) => {
+                return write!(
+                    client,
+                    "HTTP/1.1 404 No\r\nContent-Length: 0\r\nConnection: close\r\n\r\n"
+                );
+            }
             Some(Trouble::DemandHeader(header)) if !head.contains(header) => {
                 return refuse(client, 400, "InvalidRequest");
             }
             Some(held @ (Trouble::Hang | Trouble::Postpone)) => {
                 let (state, mended) = &*self.shared;
-                drop(mended.wait_while(state.lock().unwrap(), |it| it.trouble.is_some()));
+                let is_holding = |it: &mut State| {
+                    matches!(it.trouble, Some((_, Trouble::Hang | Trouble::Postpone)))
+                };
+                drop(mended.wait_while(state.lock().unwrap(), is_holding));
                 if matches!(held, Trouble::Hang) {
                     return Ok(());
                 }

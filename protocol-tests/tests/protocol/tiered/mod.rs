@@ -20,6 +20,6 @@ mod second {
 
 #[cfg(feature = "later-tiers")]
 pub(crate) use self::backup::site::wait_for_cut;
-#[cfg(feature = "later-tiers")]
-pub(crate) use self::store::expect_of;
 pub(crate) use self::store::settle_mark;
+#[cfg(feature = "later-tiers")]
+pub(crate) use self::store::{command_of, expect_of};

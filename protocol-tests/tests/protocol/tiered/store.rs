@@ -111,7 +111,7 @@ pub(super) fn stop_rounds(node: &mut Broker) {
 }
 
 /// A command of the binary with the file of a node.
-pub(super) fn command_of(node: &Broker, line: &str) -> Command {
+pub(crate) fn command_of(node: &Broker, line: &str) -> Command {
     let mut command = Command::new(binary());
     command.args(line.split(' ')).arg("--config");
     without_kafka_variables(command.arg(node.write_properties()));

@@ -437,10 +437,13 @@ impl Rounds<'_> {
         // still runs, its next sweep sees the later epoch and deletes nothing more.
         let is_outdated = !last.is_complete || last.id.epoch != id.epoch;
         let allows_difference = self.backup.allows_difference();
-        let has_unusable_base = last.has_base() && (!allows_difference || lost.contains(&last.base.id));
+        let has_unusable_base =
+            last.has_base() && (!allows_difference || lost.contains(&last.base.id));
         let has_other_packs = cut.logs != last.logs || has_unusable_base;
         if has_changed || has_other_packs || (cut.is_complete && is_outdated) {
-            self.writer.choose_base(&mut cut, allows_difference, &lost).await?;
+            self.writer
+                .choose_base(&mut cut, allows_difference, &lost)
+                .await?;
             self.unwritten = Some(cut);
             self.write_cut().await?;
         } else if let mut findings = self.findings.lock()
