@@ -146,12 +146,14 @@ impl Archive {
     pub(crate) async fn create(&self, name: String, content: Vec<u8>) -> Result<(), Fault> {
         let key = self.key.clone();
         let (object, name) = blocking(move || Ok((key.seal(&name, content), name))).await?;
-        match self.objects.create(&name, object.into()).await {
-            Err(StoreFault::Store {
-                source: StoreError::Exists,
-                ..
-            }) => Ok(()),
-            created => Ok(created?),
+        let object = Bytes::from(object);
+        if self.objects.create(&name, object.clone()).await.is_ok() {
+            return Ok(());
+        }
+        // Some servers refuse conditional writes, with any error.
+        match self.read(name.clone()).await {
+            Err(Fault::Missing(_)) => Ok(self.objects.put(&name, object).await.map(drop)?),
+            existing => existing.map(drop),
         }
     }
 

@@ -52,3 +52,16 @@ fn a_gateway_that_responds_404_to_everything_is_waited_for() {
     proxy.mend();
     assert_restores(node, &command);
 }
+
+#[test]
+fn a_server_needs_no_conditional_writes() {
+    for status in [412, 501] {
+        let minio = start_minio!();
+        let proxy = Proxy::to(&minio);
+        proxy.begin(ALL, Trouble::RefuseConditions(status));
+        let node = lose_node(&proxy);
+        let line = "restore --execute";
+        let command = RunningProgram::start(line, &mut command_of(&node, line));
+        assert_restores(node, &command);
+    }
+}
