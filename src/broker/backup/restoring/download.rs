@@ -230,7 +230,7 @@ impl<'a> Download<'a> {
 
 impl Tolerance {
     /// The content of an object, or `None` if it is left out.
-    async fn read(
+    pub(super) async fn read(
         &self,
         archive: &Archive,
         key: &str,

@@ -136,6 +136,19 @@ pub struct LoadSource<'a> {
     pub progress: Progress<'a>,
 }
 
+impl LoadSource<'_> {
+    /// Whether one of the objects that an earlier attempt has left out is back, and wanted.
+    async fn can_read_any(&self, keys: &[String]) -> Result<bool, Fault> {
+        for key in keys {
+            let content = self.tolerance.read(self.archive, key, self.patience);
+            if content.await?.is_some() {
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+}
+
 /// How far this broker has come with one restore.
 struct StateFile {
     path: PathBuf,
@@ -252,7 +265,7 @@ impl Loader {
     ) -> Result<Damage, Fault> {
         // The state becomes `loaded` only after all logs are synced.
         self.state.write(LOADING).await?;
-        let mut checkpoint = self.prepare(selection, &source.tolerance).await?;
+        let mut checkpoint = self.prepare(selection, &source).await?;
         let mut download = checkpoint.rest(selection);
         download.patience = source.patience;
         download.tolerance = source.tolerance;
@@ -288,12 +301,17 @@ impl Loader {
     async fn prepare(
         &self,
         selection: &Selection<'_>,
-        tolerance: &Tolerance,
+        source: &LoadSource<'_>,
     ) -> Result<Checkpoint, Fault> {
         let restore = format!("{} {}", self.restore.cut, self.state.restore_id);
         let mut checkpoint = Checkpoint::at_start(restore, selection);
         let earlier = self.checkpoint.read().await;
-        let earlier = earlier.filter(|it| checkpoint.can_follow(it, tolerance));
+        let mut earlier = earlier.filter(|it| checkpoint.can_follow(it, &source.tolerance));
+        if let Some(checkpoint) = &earlier
+            && source.can_read_any(&checkpoint.damage.objects).await?
+        {
+            earlier = None;
+        }
         let is_resumed = earlier.is_some();
         match earlier {
             Some(earlier) => checkpoint.follow(earlier, selection, &|key| self.log_end(key)),

@@ -136,6 +136,25 @@ fn records_that_a_power_failure_has_taken_are_downloaded_again() {
 }
 
 #[test]
+fn an_object_that_was_left_out_is_loaded_once_it_is_back() {
+    skip_unless_barnabas!();
+    let site = Site::new();
+    let (mut node, packs) = lose_node(&site);
+    let first = fs::read(&packs[0]).unwrap();
+    spoil(&packs[..1]);
+    let stuck = StuckRestore::at(&packs[3], &node.broker, "");
+    let segment = node.broker.log_dir().join(format!("t-0/{:020}.log", 0));
+    wait_until("two records are loaded", || {
+        fs::metadata(&segment).is_ok_and(|it| it.len() > 200_000)
+    });
+    stuck.command.signal(Signal::SIGKILL);
+    stuck.command.wait_for_exit(LIMIT);
+    stuck.put_back(&packs[3]);
+    fs::write(&packs[0], first).unwrap();
+    assert_records(&mut node.restore("--allow-loss"));
+}
+
+#[test]
 fn a_store_that_is_away_is_waited_for_and_not_taken_for_damage() {
     skip_unless_barnabas!();
     let site = Site::new();
