@@ -19,6 +19,7 @@ use tokio::sync::mpsc;
 
 use super::checkpoint::{Checkpoint, CheckpointFile, NO_REPLICA};
 use super::download::{Damage, Part, Piece, Tolerance};
+use super::markers::{Ending, abort_markers};
 use super::patience::Patience;
 use super::reading::{Progress, Selection, bytes_below};
 use super::segment_list::batches_of_list;
@@ -35,8 +36,6 @@ use barnabas_metadata::names::REMOTE_LOG_METADATA_TOPIC;
 use barnabas_metadata::restores::Restore;
 use barnabas_os::disk::Disk;
 use barnabas_os::{clock, tasks};
-use barnabas_protocol::records::build::BatchBuilder;
-use barnabas_protocol::records::control::ControlRecord;
 use barnabas_replica::manager::ReplicaManager;
 use barnabas_replica::partition::Partition;
 
@@ -475,65 +474,4 @@ fn history_of(log: Option<&SavedLog>) -> History {
     };
     history.forget_producers();
     history
-}
-
-/// What follows the saved batches of a log.
-pub(super) struct Ending {
-    pub(super) end: i64,
-    pub(super) last_epoch: i32,
-    /// The leader epoch and the time of the markers.
-    pub(super) epoch: LeaderEpoch,
-    pub(super) time_ms: i64,
-}
-
-impl Ending {
-    /// The batches that end a restored log. If compaction has removed its last records, an empty
-    /// batch restores the end offset, so that no offset is used twice. Then a marker aborts each
-    /// open transaction.
-    pub(super) fn batches(&self, partition: &Partition) -> Vec<u8> {
-        let log_end = partition.reader().log_end_offset();
-        let mut bytes = Vec::new();
-        if log_end < self.end {
-            let latest = partition.reader().latest_epoch().map_or(-1, |it| it.0);
-            bytes =
-                built(BatchBuilder::new(self.end - 1).leader_epoch(self.last_epoch.max(latest)));
-        }
-        let free = log_end.max(self.end)..i64::MAX;
-        bytes.extend(abort_markers(partition, free, self.epoch, self.time_ms));
-        bytes
-    }
-}
-
-/// A marker that aborts each open transaction of a log, as far as there are free offsets.
-pub(super) fn abort_markers(
-    partition: &Partition,
-    free: Range<i64>,
-    epoch: LeaderEpoch,
-    time_ms: i64,
-) -> Vec<u8> {
-    let mut bytes = Vec::new();
-    let mut open = partition.with_log(|log| log.open_transactions_below(i64::MAX));
-    // Every replica appends these markers by itself, so their order must be the same
-    // everywhere.
-    open.sort_by_key(|it| it.producer_id);
-    for (it, offset) in open.into_iter().zip(free) {
-        let abort = ControlRecord::EndTransaction {
-            committed: false,
-            coordinator_epoch: it.coordinator_epoch.max(0),
-        };
-        let batch =
-            BatchBuilder::new(offset)
-                .leader_epoch(epoch.0)
-                .producer(it.producer_id, it.epoch, -1);
-        let mut batch = batch.transactional().control();
-        batch.append(time_ms, Some(&abort.key()), Some(&abort.value()), &[]);
-        bytes.extend(built(batch));
-    }
-    bytes
-}
-
-pub(super) fn built(batch: BatchBuilder) -> Vec<u8> {
-    batch
-        .build()
-        .expect("building a batch in memory never fails")
 }

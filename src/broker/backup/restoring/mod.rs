@@ -9,6 +9,7 @@
 //! - `founding`: prepares the nodes of that cluster, and hands it the store.
 //! - `directories`: marks their data directories until they are complete.
 //! - `loading`: fills the replicas of a broker before it may lead them.
+//! - `markers`: ends their open transactions.
 //! - `checkpoint`: lets that continue after a kill.
 //! - `segment_list`: builds the list of remote segments.
 //! - `topic`: appends saved batches to a new topic of a running cluster.
@@ -21,6 +22,7 @@ mod founding;
 pub mod groups;
 pub(crate) mod job;
 mod loading;
+mod markers;
 mod patience;
 mod plan;
 mod reading;

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 
-use super::loading::built;
+use super::markers::built;
 use crate::catalog::Catalog;
 use crate::cut::{Cut, PartitionKey};
 use barnabas_base::NodeId;

@@ -8,7 +8,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 
-use super::loading::{Ending, abort_markers};
+use super::markers::{Ending, abort_markers};
 use super::reading::bytes_below;
 use crate::catalog::CutName;
 use crate::cut;
