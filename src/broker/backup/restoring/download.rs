@@ -262,6 +262,14 @@ impl Damage {
         self.ranges.extend(other.ranges);
     }
 
+    /// For each selected log, the start of its last lost range.
+    pub(super) fn last_gaps(&self, selection: &Selection<'_>) -> Vec<Option<i64>> {
+        // The ranges of a log are in the order of their offsets, so the last one remains.
+        let starts = BTreeMap::from_iter(self.ranges.iter().map(|it| (&it.partition, it.start)));
+        let logs = selection.logs.iter();
+        logs.map(|it| starts.get(&it.name()).copied()).collect()
+    }
+
     pub(super) fn add(&mut self, selection: &Selection<'_>, part: &Part) {
         if let Some(key) = part.object.as_ref().filter(|_| part.is_lost)
             && !self.objects.contains(key)

@@ -19,7 +19,7 @@ use tokio::sync::mpsc;
 
 use super::checkpoint::{Checkpoint, CheckpointFile, NO_REPLICA};
 use super::download::{Damage, Part, Piece, Tolerance};
-use super::markers::{Ending, abort_markers};
+use super::markers::{Ending, abort_across_gap, abort_markers};
 use super::patience::Patience;
 use super::reading::{Progress, Selection, bytes_below};
 use super::segment_list::batches_of_list;
@@ -205,12 +205,13 @@ pub(super) struct Loader {
 
 /// What is appended to a log next.
 enum Addition {
-    Batches(Bytes),
-    /// The backup has lost the records at these offsets.
-    Loss {
-        offsets: Range<i64>,
-        time_ms: i64,
+    Batches {
+        batches: Bytes,
+        /// The start of the last lost range before them.
+        last_gap: Option<i64>,
     },
+    /// The backup has lost the records at these offsets.
+    Loss { offsets: Range<i64>, time_ms: i64 },
 }
 
 impl Loader {
@@ -275,8 +276,9 @@ impl Loader {
         let checkpoint_bytes = CHECKPOINT_BYTES_MAX.min(selection.bytes() / 100);
         let write = async {
             let mut new_bytes = 0;
+            let mut last_gaps = checkpoint.damage.last_gaps(selection);
             while let Some(part) = receiver.recv().await {
-                self.append(selection, &part.pieces).await?;
+                self.append(selection, &part.pieces, &mut last_gaps).await?;
                 checkpoint.add(selection, &part);
                 new_bytes += part.bytes;
                 if new_bytes > checkpoint_bytes {
@@ -352,14 +354,25 @@ impl Loader {
         self.checkpoint.write(checkpoint).await
     }
 
-    async fn append(&self, selection: &Selection<'_>, pieces: &[Piece]) -> Result<(), Fault> {
+    /// `last_gaps` has the start of the last lost range of each selected log.
+    async fn append(
+        &self,
+        selection: &Selection<'_>,
+        pieces: &[Piece],
+        last_gaps: &mut [Option<i64>],
+    ) -> Result<(), Fault> {
         let mut by_log = BTreeMap::<_, Vec<_>>::new();
         for piece in pieces {
-            let loss = || Addition::Loss {
-                offsets: piece.offsets.clone(),
-                time_ms: selection.cut.time_ms,
+            let addition = if let Some(batches) = piece.batches.clone() {
+                let last_gap = last_gaps[piece.log];
+                Addition::Batches { batches, last_gap }
+            } else {
+                last_gaps[piece.log] = Some(piece.offsets.start);
+                Addition::Loss {
+                    offsets: piece.offsets.clone(),
+                    time_ms: selection.cut.time_ms,
+                }
             };
-            let addition = piece.batches.clone().map_or_else(loss, Addition::Batches);
             let key = selection.logs[piece.log].partition.key();
             by_log.entry(key).or_default().push(addition);
         }
@@ -442,9 +455,10 @@ impl Addition {
     fn append_to(&self, partition: &Partition) -> Result<(), Fault> {
         let log_end = partition.reader().log_end_offset();
         let batches = match self {
-            Self::Batches(batches) => batches.slice(bytes_below(batches, log_end)..),
-            // The lost records may include the marker that has aborted an open transaction. Without
-            // it, the next commit of that producer would make the aborted records visible.
+            Self::Batches { batches, last_gap } => {
+                let new = batches.slice(bytes_below(batches, log_end)..);
+                abort_across_gap(partition, *last_gap, new)
+            }
             Self::Loss { offsets, time_ms } => {
                 let free = offsets.start.max(log_end)..offsets.end;
                 let epoch = partition.reader().latest_epoch().unwrap_or(LeaderEpoch(-1));

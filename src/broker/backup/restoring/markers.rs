@@ -3,7 +3,11 @@
 
 use std::ops::Range;
 
+use bytes::Bytes;
+
 use barnabas_base::LeaderEpoch;
+use barnabas_log::producers::ActiveProducer;
+use barnabas_protocol::records::any_batch::AnyBatches;
 use barnabas_protocol::records::build::BatchBuilder;
 use barnabas_protocol::records::control::ControlRecord;
 use barnabas_replica::partition::Partition;
@@ -42,25 +46,59 @@ pub(super) fn abort_markers(
     epoch: LeaderEpoch,
     time_ms: i64,
 ) -> Vec<u8> {
-    let mut bytes = Vec::new();
     let mut open = partition.with_log(|log| log.open_transactions_below(i64::MAX));
     // Every replica appends these markers by itself, so their order must be the same
     // everywhere.
     open.sort_by_key(|it| it.producer_id);
-    for (it, offset) in open.into_iter().zip(free) {
-        let abort = ControlRecord::EndTransaction {
-            committed: false,
-            coordinator_epoch: it.coordinator_epoch.max(0),
-        };
-        let batch =
-            BatchBuilder::new(offset)
-                .leader_epoch(epoch.0)
-                .producer(it.producer_id, it.epoch, -1);
-        let mut batch = batch.transactional().control();
-        batch.append(time_ms, Some(&abort.key()), Some(&abort.value()), &[]);
-        bytes.extend(built(batch));
+    let markers = open.iter().zip(free);
+    markers
+        .flat_map(|(it, offset)| abort_marker(it, offset, epoch, time_ms))
+        .collect()
+}
+
+/// Turns the marker of each transaction that began before `gap` into one that aborts it.
+///
+/// Lost records may include the marker that has aborted a transaction, and the next commit of its
+/// producer would then make the aborted records visible. So all that are open at a gap are aborted
+/// there. But a gap can have too few offsets for their markers, which leaves the others for here.
+pub(super) fn abort_across_gap(partition: &Partition, gap: Option<i64>, batches: Bytes) -> Bytes {
+    let Some(gap) = gap else { return batches };
+    let mut open = partition.with_log(|log| log.open_transactions_below(gap));
+    if open.is_empty() {
+        return batches;
     }
-    bytes
+    let mut bytes = Vec::new();
+    for batch in AnyBatches::new(&batches) {
+        // The log refuses these with its own error.
+        let Ok(batch) = batch else { return batches };
+        let header = batch.header(0);
+        let is_ended = |it: &ActiveProducer| it.producer_id == header.producer_id;
+        match open.iter().position(is_ended) {
+            Some(at) if header.is_control() => {
+                let producer = ActiveProducer {
+                    epoch: header.producer_epoch,
+                    ..open.swap_remove(at)
+                };
+                let epoch = LeaderEpoch(header.partition_leader_epoch);
+                let offset = header.base_offset;
+                bytes.extend(abort_marker(&producer, offset, epoch, header.max_timestamp));
+            }
+            Some(_) | None => bytes.extend(batch.bytes()),
+        }
+    }
+    bytes.into()
+}
+
+fn abort_marker(of: &ActiveProducer, offset: i64, epoch: LeaderEpoch, time_ms: i64) -> Vec<u8> {
+    let abort = ControlRecord::EndTransaction {
+        committed: false,
+        coordinator_epoch: of.coordinator_epoch.max(0),
+    };
+    let batch = BatchBuilder::new(offset).leader_epoch(epoch.0);
+    let batch = batch.producer(of.producer_id, of.epoch, -1);
+    let mut batch = batch.transactional().control();
+    batch.append(time_ms, Some(&abort.key()), Some(&abort.value()), &[]);
+    built(batch)
 }
 
 pub(super) fn built(batch: BatchBuilder) -> Vec<u8> {

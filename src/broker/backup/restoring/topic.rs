@@ -8,7 +8,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 
-use super::markers::{Ending, abort_markers};
+use super::markers::{Ending, abort_across_gap, abort_markers};
 use super::reading::bytes_below;
 use crate::catalog::CutName;
 use crate::cut;
@@ -66,6 +66,8 @@ message! {
         // Only in a request without batches: the backup has lost the offsets from the end of the
         // log up to this one.
         1 lost_until: i64 = -1,
+        // The start of the last lost range before the batches.
+        2 last_gap: i64 = -1,
     }
 }
 
@@ -97,8 +99,10 @@ impl Append {
             let target = partition.clone();
             let epoch = role.leader_epoch;
             blocking(move || {
-                Ok(target
-                    .append_restored(&self.new_batches(&target, epoch)?.into(), Some(&role))?)
+                let batches = self.new_batches(&target, epoch)?.into();
+                let gap = Some(self.last_gap).filter(|it| *it >= 0);
+                let batches = abort_across_gap(&target, gap, batches);
+                Ok(target.append_restored(&batches, Some(&role))?)
             })
             .await?;
             let end = partition.reader().log_end_offset();

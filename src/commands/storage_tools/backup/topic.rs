@@ -384,15 +384,15 @@ impl<'a> NewLogs<'a> {
         download.patience = Patience::Unlimited(&report);
 
         // An empty append returns the end of the log, up to which an earlier run has loaded it.
-        let mut ends = Vec::new();
+        let mut nexts = Vec::new();
         for (log, skipped) in selection.logs.iter().zip(&mut download.ends) {
-            let probe = Append {
+            let mut next = Append {
                 partition: log.partition.partition,
                 ..Append::default()
             };
-            let end = self.append(probe).await?;
-            *skipped = end.max(*skipped);
-            ends.push(end);
+            next.after = self.append(next.clone()).await?;
+            *skipped = next.after.max(*skipped);
+            nexts.push(next);
         }
         let (sender, mut receiver) = mpsc::channel::<Part>(1);
         let read = async {
@@ -407,50 +407,35 @@ impl<'a> NewLogs<'a> {
         let write = async {
             while let Some(part) = receiver.recv().await {
                 for piece in part.pieces {
-                    let partition = selection.logs[piece.log].partition.partition;
-                    self.append_piece(partition, &mut ends[piece.log], piece)
-                        .await?;
+                    self.append_piece(&mut nexts[piece.log], piece).await?;
                 }
             }
             Ok(())
         };
         let (damage, ()) = tokio::try_join!(async { read.await.map_err(Failure::Backup) }, write)?;
-        for (log, after) in selection.logs.iter().zip(ends) {
-            let partition = log.partition.partition;
-            let log_start = log.log_start;
-            let end = log.copy.end;
+        for (log, next) in selection.logs.iter().zip(nexts) {
             self.append(Append {
-                partition,
-                after,
-                log_start,
-                end,
-                ..Append::default()
+                log_start: log.log_start,
+                end: log.copy.end,
+                ..next
             })
             .await?;
         }
         Ok(damage)
     }
 
-    /// Sends the next batches of a partition, or that they are lost. `end` is the offset after the
-    /// batches that were sent so far.
-    async fn append_piece(
-        &mut self,
-        partition: i32,
-        end: &mut i64,
-        piece: Piece,
-    ) -> Result<(), Failure> {
-        let mut append = Append {
-            partition,
-            after: *end,
-            ..Append::default()
-        };
+    /// Sends the next batches of a partition, or that they are lost. `next` is the partition's next
+    /// request, still without content.
+    async fn append_piece(&mut self, next: &mut Append, piece: Piece) -> Result<(), Failure> {
+        let mut append = next.clone();
         if let Some(batches) = piece.batches {
             let Some(last) = AnyBatches::new(&batches).flatten().last() else {
                 return Ok(());
             };
-            *end = last.last_offset() + 1;
+            next.after = last.last_offset() + 1;
             append.batches = batches;
         } else {
+            next.last_gap = piece.offsets.start;
             append.lost_until = piece.offsets.end;
         }
         self.append(append).await.map(drop)

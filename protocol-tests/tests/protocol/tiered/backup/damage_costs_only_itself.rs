@@ -11,7 +11,7 @@ use protocol_tests::skip_unless_barnabas;
 use protocol_tests::topics::delete_topic;
 use protocol_tests::transactions::{TransactionVersion, TransactionalProducer, read_committed};
 use protocol_tests::wait::LIMIT;
-use protocol_tests::wire::Connection;
+use protocol_tests::wire::{Connection, now_ms};
 
 use super::site::{Node, Site, wait_for_cut};
 use crate::tiered::numbered::{assert_readable, create_with_remote_part};
@@ -89,6 +89,43 @@ fn a_topic_comes_back_without_its_lost_offsets() {
     fs::remove_file(pack).unwrap();
     node.expect("restore --topic t --execute --allow-loss", 0, &[LOST]);
     assert_eq!(read_committed(client, "t", 0).values, ["first", "last"]);
+}
+
+#[test]
+fn a_gap_with_room_for_one_marker_aborts_two_transactions() {
+    skip_unless_barnabas!();
+    let site = Site::new();
+    let mut node = site.prepare(&[]);
+    let client = &mut node.start();
+    client.create_topic("t", 1);
+    let [mut first, mut second] = ["first", "second"]
+        .map(|id| TransactionalProducer::init(client, id, TransactionVersion::V1));
+    first.send(client, "t", 0, "open");
+    second.send(client, "t", 0, "aborted");
+    node.wait_for_cut();
+    second.abort(client);
+    node.broker
+        .wait_until("the marker is written", || client.end_offset("t", 0) == 3);
+    node.wait_for_cut();
+    let pack = site.objects("packs").pop().unwrap();
+    for value in ["joined to the aborted one", "last"] {
+        second.send(client, "t", 0, value);
+        second.commit(client);
+    }
+    first.commit(client);
+    node.broker
+        .wait_until("the markers are written", || client.end_offset("t", 0) == 8);
+    node.wait_for_cut();
+    node.broker.stop();
+    fs::remove_file(pack).unwrap();
+    fs::remove_dir_all(node.broker.log_dir()).unwrap();
+
+    let cut = format!("--at {} --allow-loss", now_ms());
+    let client = &mut node.restore(&cut);
+    assert_eq!(read_committed(client, "t", 0).values, ["last"]);
+    let line = format!("restore --topic t --as copy --execute {cut}");
+    node.expect(&line, 0, &[]);
+    assert_eq!(read_committed(client, "copy", 0).values, ["last"]);
 }
 
 #[test]
