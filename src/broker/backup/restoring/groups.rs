@@ -5,13 +5,17 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use std::time::{Duration, Instant};
 
 use tokio::sync::mpsc;
 
-use super::reading::{Batches, Progress, Selection};
+use super::download::{Damage, Download, Part, Tolerance};
+use super::loading::LoadSource;
+use super::patience::Patience;
+use super::reading::Selection;
 use super::topic::{GroupOffset, GroupOffsets};
 use crate::archive::Archive;
-use crate::catalog::CutName;
+use crate::catalog::{CUTS, CutName};
 use crate::cut::Cut;
 use crate::fault::Fault;
 use barnabas_base::TopicId;
@@ -21,22 +25,24 @@ use barnabas_coordinator::load::visit_entries;
 use barnabas_coordinator::share_state::records::StateRecord;
 use barnabas_coordinator::share_state::requests::NO_START_OFFSET;
 use barnabas_metadata::names::{GROUP_METADATA_TOPIC, SHARE_GROUP_STATE_TOPIC};
+use barnabas_os::clock;
 use barnabas_protocol::records::any_batch::AnyBatches;
 use barnabas_protocol::records::record::RECORD_BYTES_MAX;
 
-/// The groups that had offsets for the one topic of `selection`. `next` is the complete cut that
-/// follows that of `selection`.
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
+
+/// The groups that had offsets for the one topic of `selection`, and what was left out of their
+/// records. `next` is the complete cut that follows that of `selection`.
 ///
 /// Groups go on committing between the last cut of a topic and its deletion, and would process those
 /// records again. So if the topic is gone in the next cut, the commits in there count too.
 pub async fn offsets_of_topic(
-    archive: &Archive,
+    source: &LoadSource<'_>,
     selection: &Selection<'_>,
     next: Option<CutName>,
-    progress: Progress<'_>,
-) -> Result<Vec<GroupOffsets>, Fault> {
+) -> Result<(Vec<GroupOffsets>, Damage), Fault> {
     let Some(topic) = selection.logs.first().map(|it| &it.partition) else {
-        return Ok(Vec::new());
+        return Ok((Vec::new(), Damage::default()));
     };
     let mut history = TopicHistory {
         name: &topic.name,
@@ -44,10 +50,10 @@ pub async fn offsets_of_topic(
         commits: BTreeMap::new(),
         share_starts: Positions::new(),
     };
-    history.read(archive, selection.cut, None, progress).await?;
+    let damage = history.read(source, selection.cut, None).await?;
     if let Some(next) = next {
         match history
-            .read_until_deletion(archive, selection.cut, next, progress)
+            .read_until_deletion(source, selection.cut, next)
             .await
         {
             // What was read up to the damage is a state that the groups once had.
@@ -61,7 +67,31 @@ pub async fn offsets_of_topic(
     committed.retain(|_, it| [TopicId::ZERO, topic.id].contains(&it.topic_id));
     let mut groups = by_group(committed, selection, false);
     groups.extend(by_group(history.share_starts, selection, true));
-    Ok(groups)
+    Ok((groups, damage))
+}
+
+/// Waits for the first complete cut after `last` that lacks a topic, and returns `None` if there is
+/// none by the deadline.
+pub async fn wait_for_cut_without(
+    archive: &Archive,
+    topic: TopicId,
+    mut last: CutName,
+    deadline: Instant,
+) -> Result<Option<CutName>, Fault> {
+    loop {
+        let cuts = Patience::Brief.retry(|| archive.list(CUTS)).await?.cuts;
+        if let Some(&name) = cuts.iter().find(|it| it.is_complete && **it > last) {
+            let cut = Patience::Brief.retry(|| archive.read_cut(name)).await?;
+            if cut.logs.iter().all(|it| it.partition.id != topic) {
+                return Ok(Some(name));
+            }
+            last = name;
+        } else if clock::now() < deadline {
+            clock::sleep(POLL_INTERVAL).await;
+        } else {
+            return Ok(None);
+        }
+    }
 }
 
 /// The ids of all groups in the saved records, or `None` if those have more than `bytes_max`.
@@ -75,8 +105,14 @@ pub async fn group_ids(
         return Ok(None);
     }
     let mut ids = BTreeSet::new();
-    replay::<GroupRecord>(archive, &logs, None, &|_, _| {}, |_, entry| {
-        if let JournalEntry::Record(record) | JournalEntry::Transactional(_, record) = entry {
+    let source = LoadSource {
+        archive,
+        tolerance: Tolerance::default(),
+        patience: Patience::Brief,
+        progress: &|_, _| {},
+    };
+    replay::<GroupRecord>(&source, &logs, None, |_, entry| {
+        if let Some(JournalEntry::Record(record) | JournalEntry::Transactional(_, record)) = entry {
             ids.insert(record.group().clone());
         }
     })
@@ -84,28 +120,34 @@ pub async fn group_ids(
     Ok(Some(ids))
 }
 
-/// Passes each entry of the selected logs to `visit`, with the index of its partition. It skips what
-/// an `earlier` cut has too.
+/// Passes each entry of the selected logs to `visit`, with the index of its partition, and `None`
+/// for each lost range. It skips what an `earlier` cut has too.
 async fn replay<R: StoredRecord>(
-    archive: &Archive,
+    source: &LoadSource<'_>,
     logs: &Selection<'_>,
     earlier: Option<&Cut>,
-    progress: Progress<'_>,
-    mut visit: impl FnMut(i32, JournalEntry<R>),
-) -> Result<(), Fault> {
+    mut visit: impl FnMut(i32, Option<JournalEntry<R>>),
+) -> Result<Damage, Fault> {
     let starts = Vec::from_iter(logs.logs.iter().map(|log| {
         let mut earlier = earlier.iter().flat_map(|it| &it.logs);
         earlier
             .find(|it| it.partition == log.partition)
             .map_or(0, |it| it.copy.end)
     }));
-    let (sender, mut receiver) = mpsc::channel::<Batches>(1);
+    let (sender, mut receiver) = mpsc::channel::<Part>(1);
     let decode = async {
-        while let Some(all) = receiver.recv().await {
-            for (at, batches) in all {
+        while let Some(part) = receiver.recv().await {
+            for piece in part.pieces {
+                let at = piece.log;
                 let log = logs.logs[at];
+                let Some(batches) = piece.batches else {
+                    if piece.offsets.end > starts[at] {
+                        visit(log.partition.partition, None);
+                    }
+                    continue;
+                };
                 let name = log.name();
-                let mut visit = |entry| visit(log.partition.partition, entry);
+                let mut visit = |entry| visit(log.partition.partition, Some(entry));
                 for batch in AnyBatches::new(&batches) {
                     let batch = batch.or(Err(Fault::Malformed))?;
                     if batch.last_offset() >= starts[at] {
@@ -117,7 +159,12 @@ async fn replay<R: StoredRecord>(
         }
         Ok(())
     };
-    tokio::try_join!(logs.read(archive, sender, progress), decode).map(drop)
+    let mut download = Download::of(logs);
+    download.tolerance = source.tolerance.clone();
+    download.patience = source.patience;
+    let read = download.run(source.archive, sender, source.progress);
+    let (damage, ()) = tokio::try_join!(read, decode)?;
+    Ok(damage)
 }
 
 /// What the coordinators have stored about one topic.
@@ -133,50 +180,54 @@ impl TopicHistory<'_> {
     /// Continues after the `last` cut with the `next` one, if the topic was deleted between them.
     async fn read_until_deletion(
         &mut self,
-        archive: &Archive,
+        source: &LoadSource<'_>,
         last: &Cut,
         next: CutName,
-        progress: Progress<'_>,
     ) -> Result<(), Fault> {
         // After a restore of the whole cluster, the logs of the coordinators have another history.
         if next.id.generation != last.id.generation {
             return Ok(());
         }
-        let next = archive.read_cut(next).await?;
+        let read = || source.archive.read_cut(next);
+        let next = source.patience.read(source.archive, read).await?;
         if next.logs.iter().any(|it| it.partition.id == self.id) {
             return Ok(());
         }
-        self.read(archive, &next, Some(last), progress).await
+        self.read(source, &next, Some(last)).await.map(drop)
     }
 
     /// Replays the coordinators' logs in a cut. After the `last` cut of the topic, this leaves out
     /// the tombstones that its deletion has caused, and the commits for a new topic of its name.
     async fn read(
         &mut self,
-        archive: &Archive,
+        source: &LoadSource<'_>,
         cut: &Cut,
         last: Option<&Cut>,
-        progress: Progress<'_>,
-    ) -> Result<(), Fault> {
+    ) -> Result<Damage, Fault> {
         let logs = Selection::new(cut, Some(GROUP_METADATA_TOPIC));
-        replay(archive, &logs, last, progress, |partition, entry| {
-            if last.is_none() || is_progress_in(&entry, self.id) {
-                self.commits
-                    .entry(partition)
-                    .or_default()
-                    .replay(entry, self.name);
+        let mut damage = replay(source, &logs, last, |partition, entry| {
+            let commits = self.commits.entry(partition).or_default();
+            match entry {
+                // The lost records may have aborted these transactions.
+                None => commits.pending.clear(),
+                Some(entry) if last.is_none() || is_progress_in(&entry, self.id) => {
+                    commits.replay(entry, self.name);
+                }
+                Some(_) => {}
             }
         })
         .await?;
         let logs = Selection::new(cut, Some(SHARE_GROUP_STATE_TOPIC));
-        replay(archive, &logs, last, progress, |_, entry| {
+        let of_share_groups = replay(source, &logs, last, |_, entry| {
+            let Some(entry) = entry else { return };
             let is_tombstone =
                 matches!(entry, JournalEntry::Record(StateRecord::Snapshot(_, None)));
             if last.is_none() || !is_tombstone {
                 replay_share_state(&mut self.share_starts, entry, self.id);
             }
-        })
-        .await
+        });
+        damage.extend(of_share_groups.await?);
+        Ok(damage)
     }
 }
 

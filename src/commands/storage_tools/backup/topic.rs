@@ -13,14 +13,13 @@ use super::RestoreArgs;
 use super::expiry::Retention;
 use super::source::Source;
 use super::text::{losses, offsets, print, progress, waiting};
-use super::topic_groups;
+use super::topic_groups::{self, NextCut};
 use crate::tiered::client_options;
 use barnabas_admin::configs::{ConfigChange, Keys, Resource, own_values};
 use barnabas_admin::topics::{NewTopic, OverQuota};
 use barnabas_admin::{Admin, Mode, Outcome};
 use barnabas_backup::Fault;
 use barnabas_backup::catalog::CutName;
-use barnabas_backup::restoring::groups::offsets_of_topic;
 use barnabas_backup::restoring::topic::{Append, GroupOffsets, source_checksum};
 use barnabas_backup::restoring::{Damage, Download, Part, Patience, Piece, Selection};
 use barnabas_base::TopicId;
@@ -83,26 +82,30 @@ pub(super) async fn restore(args: &RestoreArgs, topic: &str) -> Result<(), Strin
     for line in retention.describe_for_topic(cut.time_ms, clock::wall_ms()) {
         print(&line);
     }
-    let next_cut = complete_cuts.into_iter().rfind(|it| *it > cut.name());
-    let groups = plan_groups(args, &source, &selection, next_cut, stage).await?;
-    if args.source.at.is_none()
-        && target
-            .has_original(topic, selection.logs[0].partition.id)
-            .await
-    {
+    let original = target.find_original(&selection).await;
+    if args.source.at.is_none() && original == Original::Exists {
         print(&format!(
             "This is a copy of the present topic {topic}. For a deleted one of that name, add --at with a time before its deletion."
         ));
     }
+    // This precedes all downloads, because the cut can expire until the topic exists.
     if !is_begun {
         target.create(new, args.execute).await?;
     }
+    let next_cut = match complete_cuts.into_iter().rfind(|it| *it > cut.name()) {
+        Some(name) => NextCut::Saved(name),
+        None if original == Original::Deleted => NextCut::Due,
+        None => NextCut::None,
+    };
     if !args.execute {
+        topic_groups::plan(args, &source, &selection, next_cut, stage).await?;
         print(&source.conclude(&cut).await?);
         return Ok(());
     }
     let mut is_any_unset = false;
     let fill = async {
+        let groups = topic_groups::plan(args, &source, &selection, next_cut, stage).await;
+        let groups = groups.map_err(Failure::Cluster)?;
         if stage == Some(TopicStage::Groups) {
             is_any_unset = !target
                 .restore_groups(&groups)
@@ -133,34 +136,13 @@ pub(super) async fn restore(args: &RestoreArgs, topic: &str) -> Result<(), Strin
     Ok(())
 }
 
-/// Prints what happens to the groups, and returns the offsets that this run has to set. `stage` is
-/// `None` for a topic that an earlier release has begun to restore.
-async fn plan_groups(
-    args: &RestoreArgs,
-    source: &Source<'_>,
-    selection: &Selection<'_>,
-    next_cut: Option<CutName>,
-    stage: Option<TopicStage>,
-) -> Result<Vec<GroupOffsets>, String> {
-    if stage == Some(TopicStage::Records) {
-        print("An earlier run has dealt with the offsets of its groups, which stay as they are.");
-        return Ok(Vec::new());
-    }
-    if args.without_groups || stage.is_none() {
-        print("Groups get no offsets for it, so their consumers begin at auto.offset.reset.");
-        return Ok(Vec::new());
-    }
-    let progress = progress("Of the groups, read");
-    let groups = offsets_of_topic(&source.archive, selection, next_cut, &progress).await;
-    let groups = groups.map_err(|why| {
-        format!(
-            "the offsets of the groups cannot be read: {why}. Choose an older cut with --at, or restore only the records with --without-groups"
-        )
-    })?;
-    let topic = &selection.logs[0].partition.name;
-    let name = args.name.as_ref().unwrap_or(topic);
-    print(&topic_groups::describe(&groups, topic, name));
-    Ok(groups)
+/// What has become of the saved topic itself, with its name and id.
+#[derive(PartialEq, Eq)]
+enum Original {
+    Exists,
+    Deleted,
+    /// The backup is that of another cluster, or this one does not respond.
+    Unknown,
 }
 
 /// Why loading has failed: the backup cannot be read, or the cluster refuses the batches.
@@ -232,10 +214,22 @@ impl<'a> NewLogs<'a> {
         Ok(())
     }
 
-    /// Whether the cluster still has the saved topic itself, with the same name and id.
-    async fn has_original(&mut self, topic: &str, id: TopicId) -> bool {
-        let found = self.admin.metadata(Some(&[topic])).await;
-        found.is_ok_and(|it| it.topics.iter().any(|it| TopicId::from(it.id) == id))
+    async fn find_original(&mut self, selection: &Selection<'_>) -> Original {
+        let saved = &selection.logs[0].partition;
+        let Ok(found) = self.admin.metadata(Some(&[&saved.name])).await else {
+            return Original::Unknown;
+        };
+        if found
+            .topics
+            .iter()
+            .any(|it| TopicId::from(it.id) == saved.id)
+        {
+            Original::Exists
+        } else if found.cluster_id.as_ref() == Some(&selection.cut.cluster_id) {
+            Original::Deleted
+        } else {
+            Original::Unknown
+        }
     }
 
     /// Returns the topic as it is to be created, with the options that close it. It gets `own` at the

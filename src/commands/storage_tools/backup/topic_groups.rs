@@ -3,14 +3,25 @@
 
 use std::time::Duration;
 
-use super::text::print;
+use super::RestoreArgs;
+use super::source::Source;
+use super::text::{losses, print, progress, time, waiting};
+use barnabas_backup::catalog::CutName;
+use barnabas_backup::restoring::groups::{offsets_of_topic, wait_for_cut_without};
 use barnabas_backup::restoring::topic::{Append, GroupOffsets};
+use barnabas_backup::restoring::{LoadSource, Patience, Selection};
 use barnabas_base::TopicId;
 use barnabas_client::{Cluster, Retries, Target};
+use barnabas_metadata::restores::TopicStage;
+use barnabas_os::clock;
 use barnabas_protocol::error::ErrorCode;
 
 /// How long a request is retried while the group lacks a coordinator.
 const PATIENCE: Duration = Duration::from_secs(60);
+
+/// The wait for the cut after a deletion: two intervals and the time to save it, but not too long.
+const CUT_TIME: Duration = Duration::from_secs(10);
+const WAIT_FOR_CUT_MAX: Duration = Duration::from_secs(60);
 
 /// The errors that pass once the coordinator is ready and has the new topic in its metadata.
 const PASSING_ERRORS: [ErrorCode; 6] = [
@@ -28,8 +39,90 @@ pub(super) struct UnsetGroup<'a> {
     reason: &'static str,
 }
 
+/// The complete cut after the chosen one. If the topic was deleted between them, it has the groups'
+/// last commits.
+#[derive(Clone, Copy)]
+pub(super) enum NextCut {
+    Saved(CutName),
+    /// The topic was deleted after the newest cut.
+    Due,
+    None,
+}
+
+/// Prints what happens to the groups, and returns the offsets that this run has to set. `stage` is
+/// `None` for a topic that an earlier release has begun to restore.
+pub(super) async fn plan(
+    args: &RestoreArgs,
+    source: &Source<'_>,
+    selection: &Selection<'_>,
+    next_cut: NextCut,
+    stage: Option<TopicStage>,
+) -> Result<Vec<GroupOffsets>, String> {
+    if stage == Some(TopicStage::Records) {
+        print("An earlier run has dealt with the offsets of its groups, which stay as they are.");
+        return Ok(Vec::new());
+    }
+    if args.without_groups || stage.is_none() {
+        print("Groups get no offsets for it, so their consumers begin at auto.offset.reset.");
+        return Ok(Vec::new());
+    }
+    let next_cut = match next_cut {
+        NextCut::Saved(name) => Some(name),
+        NextCut::Due if args.execute => wait_for_cut(source, selection).await,
+        NextCut::Due => {
+            print("The groups' last commits will be in the next cut, for which --execute waits.");
+            None
+        }
+        NextCut::None => None,
+    };
+    let report = waiting();
+    let load = LoadSource {
+        archive: &source.archive,
+        tolerance: source.tolerance(),
+        patience: if args.execute {
+            Patience::Unlimited(&report)
+        } else {
+            Patience::Brief
+        },
+        progress: &progress("Of the groups, read"),
+    };
+    let read = offsets_of_topic(&load, selection, next_cut).await;
+    let (groups, damage) = read.map_err(|why| {
+        format!(
+            "the offsets of the groups cannot be read: {why}. --allow-loss takes those that are readable, and \
+             --without-groups restores only the records."
+        )
+    })?;
+    if let Some(text) = losses(&damage) {
+        print(&format!("{text} So groups can get older offsets, or none."));
+    }
+    let topic = &selection.logs[0].partition.name;
+    let name = args.name.as_ref().unwrap_or(topic);
+    print(&describe(&groups, topic, name));
+    Ok(groups)
+}
+
+/// Waits for the first cut after the deletion of the topic, and warns if none comes.
+async fn wait_for_cut(source: &Source<'_>, selection: &Selection<'_>) -> Option<CutName> {
+    print("Waiting for the next cut, which has the groups' last commits.");
+    let interval = Duration::from_millis(source.config.backup_interval_ms.unsigned_abs().into());
+    let deadline = clock::now() + WAIT_FOR_CUT_MAX.min(2 * interval + CUT_TIME);
+    let topic = selection.logs[0].partition.id;
+    let last = selection.cut.name();
+    let why = match wait_for_cut_without(&source.archive, topic, last, deadline).await {
+        Ok(Some(name)) => return Some(name),
+        Ok(None) => "No complete cut has followed".to_owned(),
+        Err(fault) => format!("The next cut cannot be read: {fault}"),
+    };
+    print(&format!(
+        "{why}. So groups receive the records again that they have committed since {}.",
+        time(last.time_ms)
+    ));
+    None
+}
+
 /// The lines of the plan about the groups. `name` is the new name of the saved `topic`.
-pub(super) fn describe(groups: &[GroupOffsets], topic: &str, name: &str) -> String {
+fn describe(groups: &[GroupOffsets], topic: &str, name: &str) -> String {
     if groups.is_empty() {
         return "No group had offsets for it.".to_owned();
     }

@@ -1,5 +1,7 @@
 //! `barnabas restore --topic` gives groups their offsets before anyone can read the topic.
 
+use std::fs;
+
 use protocol_tests::share::{Member, Session, set_start_offset, start_offset_and_lag};
 use protocol_tests::skip_unless_barnabas;
 use protocol_tests::topics::{delete_topic, set_option};
@@ -202,4 +204,45 @@ fn commits_between_the_last_cut_and_the_deletion_count() {
     let client = &mut node.start();
     node.expect("restore --topic t --execute", 0, &["group g: 0=7"]);
     assert_eq!(stable_offset(client, "g", "t"), Some(7));
+}
+
+#[test]
+fn a_restore_right_after_the_deletion_waits_for_the_last_commits() {
+    skip_unless_barnabas!();
+    let site = Site::new();
+    let mut node = site.prepare(&[("backup.interval.ms", "2000")]);
+    let client = &mut node.start();
+    client.create_topic("t", 1);
+    write(client, 0..10);
+    commit(client, "g", 3);
+    node.wait_for_cut();
+    commit(client, "g", 7);
+    delete_topic(client, "t");
+    node.expect("restore --topic t --execute", 0, &["group g: 0=7"]);
+}
+
+#[test]
+fn the_topic_exists_before_the_groups_are_read_and_their_loss_can_be_allowed() {
+    skip_unless_barnabas!();
+    let site = Site::new();
+    let mut node = site.prepare(&[]);
+    let client = &mut node.start();
+    client.create_topic("t", 1);
+    write(client, 0..10);
+    commit(client, "kept", 3);
+    commit(client, "older", 3);
+    node.wait_for_cut();
+    commit(client, "older", 5);
+    node.wait_for_cut();
+    let pack = site.objects("packs").pop().unwrap();
+    commit(client, "kept", 7);
+    node.wait_for_cut();
+    delete_topic(client, "t");
+    node.wait_for_cut();
+    fs::write(&pack, vec![0; fs::read(&pack).unwrap().len()]).unwrap();
+
+    let line = "restore --topic t --execute";
+    node.expect(line, 1, &["groups cannot be read", "is unfinished"]);
+    let texts = ["__consumer_offsets-", "kept: 0=7", "older: 0=3"];
+    node.expect(&format!("{line} --allow-loss"), 0, &texts);
 }
