@@ -14,7 +14,7 @@ use super::text::{list, losses, print, progress, time, waiting};
 use barnabas_backup::Fault;
 use barnabas_backup::cut::Cut;
 use barnabas_backup::restoring::{
-    Founding, Job, Layout, LoadSource, Order, Patience, check_directories, unfinished_job,
+    Damage, Founding, Job, Layout, LoadSource, Order, Patience, check_directories, unfinished_job,
 };
 use barnabas_base::NodeId;
 use barnabas_config::BrokerConfig;
@@ -54,8 +54,10 @@ pub(super) async fn restore(args: &RestoreArgs) -> Result<(), String> {
         return Ok(());
     }
     obstacle?;
+    let mut holes = None;
     let execute = async {
         let mut damage = source.check_segments(&cut, Patience::Brief).await?;
+        holes = describe_holes(&damage);
         let load = LoadSource {
             archive: &source.archive,
             tolerance: source.tolerance(),
@@ -69,8 +71,8 @@ pub(super) async fn restore(args: &RestoreArgs) -> Result<(), String> {
         Ok(damage) => losses(&damage),
         Err(fault) => return Err(source.explain(fault, cut.name()).await),
     };
-    if let Some(text) = losses {
-        print(&text);
+    for text in losses.iter().chain(&holes) {
+        print(text);
     }
     let Layout {
         voters, brokers, ..
@@ -90,6 +92,20 @@ pub(super) async fn restore(args: &RestoreArgs) -> Result<(), String> {
         )
     });
     Ok(())
+}
+
+/// What to do about lost remote segments. The cluster still lists them, and cannot read past one.
+fn describe_holes(segments: &Damage) -> Option<String> {
+    let ranges = segments.ranges.iter();
+    let ends =
+        Vec::from_iter(ranges.map(|it| format!("{} before offset {}", it.partition, it.end)));
+    (!ends.is_empty()).then(|| {
+        format!(
+            "Consumers get an error at a lost remote segment, and must seek past it: {}. `barnabas backup verify` \
+             fails until the object is back or its offsets are deleted.",
+            ends.join(", ")
+        )
+    })
 }
 
 /// Continues the job that was interrupted on this node if it is what the arguments ask for, and

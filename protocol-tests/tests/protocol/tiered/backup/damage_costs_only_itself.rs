@@ -175,6 +175,7 @@ fn a_lost_remote_segment_is_named_with_its_offsets() {
     );
     assert_eq!(client.fetch("copy", 3)[0].0, 4);
     node.destroy();
-    node.expect("restore --execute --allow-loss", 0, &[LOST]);
+    let texts = [LOST, "must seek past it: t-0 before offset 4"];
+    node.expect("restore --execute --allow-loss", 0, &texts);
     assert_readable(&mut node.start(), 4..10);
 }
