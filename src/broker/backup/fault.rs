@@ -73,6 +73,13 @@ pub enum Fault {
          load the replicas of this node for it, or --replace if it was given up"
     )]
     OtherRestore(NodeId),
+    #[error("the restore that this node has joined was replaced by another: repeat the command")]
+    Replaced,
+    #[error(
+        "this node has loaded the object {0}, which the restore has then left out, so its replicas \
+         differ from the others. Empty its data directories, and start it again"
+    )]
+    LoadedLostObject(String),
     #[error("the record of this restore has vanished from the store: repeat the command")]
     JobIsGone,
     #[error("{0} cannot be written: {1}")]

@@ -10,7 +10,7 @@ use super::fault::Fault;
 use super::parts::NodeParts;
 use super::preflight::has_partitions;
 use barnabas_api_common::context::BrokerServices;
-use barnabas_backup::restoring::{claim_disks, load_at_start};
+use barnabas_backup::restoring::{check_late_start, claim_disks, load_at_start};
 use barnabas_backup::{Archive, Backup, Key};
 use barnabas_base::logging::warn;
 use barnabas_config::BrokerConfig;
@@ -128,16 +128,24 @@ pub(super) async fn load_restored_replicas(
     replicas: &Arc<ReplicaManager>,
     image: &Arc<MetadataImage>,
 ) -> Result<(), Fault> {
-    if image.restore_awaiting(node.id).is_none() {
+    let Some(restore) = image.restore() else {
         return Ok(());
-    }
+    };
+    let config = node.options.startup_config();
     let load = async {
+        if image.restore_awaiting(node.id).is_none() {
+            let Some(archive) = tiered.and_then(|it| archive(node, it).ok()) else {
+                return Ok(());
+            };
+            let checked = Box::pin(check_late_start(&archive, &restore, config));
+            return checked.await.map_err(|why| why.to_string());
+        }
         let tiered = tiered.ok_or("remote.log.storage.url is not set")?;
-        if !node.options.startup_config().backup_enable && !tiered.is_read_only() {
+        if !config.backup_enable && !tiered.is_read_only() {
             return Err(barnabas_backup::Fault::SwitchedOff.to_string());
         }
         let archive = archive(node, tiered)?;
-        let loaded = load_at_start(&archive, replicas, image, node.options.startup_config());
+        let loaded = load_at_start(&archive, replicas, image, config);
         loaded.await.map_err(|why| why.to_string())
     };
     load.await.map_err(|why| {

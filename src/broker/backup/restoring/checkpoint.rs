@@ -3,12 +3,12 @@
 //! The logs are not synced for a checkpoint. It records where each log ended instead, and the next
 //! attempt compares that with what the recovery of the logs has left.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
 use super::download::{Damage, Download, Part, Tolerance};
 use super::reading::Selection;
-use crate::cut::{self, PartitionKey};
+use crate::cut::{self, Cut, PartitionKey};
 use crate::fault::{Fault, blocking};
 use barnabas_base::TopicId;
 use barnabas_os::disk::Disk;
@@ -110,6 +110,25 @@ impl Checkpoint {
         download
     }
 
+    /// Fails if the logs have the batches of an object that the founding cut has left out. That object
+    /// was lost after this node had read it, and before the first controller has.
+    pub(super) fn check_agrees_with(&self, cut: &Cut) -> Result<(), Fault> {
+        let keys = BTreeSet::from_iter(self.logs.iter().map(LogProgress::key));
+        let mut selection = Selection::new(cut, None);
+        selection
+            .logs
+            .retain(|it| keys.contains(&it.partition.key()));
+        if cut.lost_objects.is_empty() || selection.logs.len() != self.logs.len() {
+            return Ok(());
+        }
+        let needed = Download::of(&selection).remaining_keys();
+        let remaining = self.rest(&selection).remaining_keys();
+        let loaded = cut.lost_objects.iter().find(|it| {
+            needed.contains(*it) && !remaining.contains(*it) && !self.damage.objects.contains(it)
+        });
+        loaded.map_or(Ok(()), |it| Err(Fault::LoadedLostObject(it.clone())))
+    }
+
     /// Records that the batches of a part are in the logs.
     pub(super) fn add(&mut self, selection: &Selection<'_>, part: &Part) {
         self.object = part.object.clone().or_else(|| self.object.take());
@@ -163,7 +182,7 @@ impl CheckpointFile {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::cut::{Cut, SavedLog};
+    use crate::cut::SavedLog;
     use crate::restoring::download::LostRange;
 
     /// Continues after an attempt that has read a log from 10 up to 50, and lost 20 to 29. The log

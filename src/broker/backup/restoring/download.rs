@@ -148,6 +148,13 @@ impl<'a> Download<'a> {
         })
     }
 
+    pub(super) fn remaining_keys(&self) -> BTreeSet<String> {
+        self.remaining_objects()
+            .into_iter()
+            .map(|it| it.key)
+            .collect()
+    }
+
     /// The objects that may still have needed batches.
     fn remaining_objects(&self) -> Vec<Object> {
         let mut objects = Vec::new();

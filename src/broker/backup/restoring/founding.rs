@@ -221,16 +221,19 @@ impl Founding {
         let dirs = Directories::claim(config)?;
         let node = self.prepare_node(config, &dirs)?;
         let own = node.loader.own_logs(Selection::new(&self.cut, None));
-        match node.load(&own, source).await {
-            // Only the first controller decides what is left out. The broker learns that when it
-            // starts, and then continues at its checkpoint.
-            Err(fault) if fault.is_loss() => dirs.release().and(Err(fault)),
-            Err(fault) => Err(fault),
-            Ok(_) => {
-                node.loader.checkpoint.remove().await?;
-                dirs.release()
-            }
+        let archive = source.archive;
+        // Only the first controller decides what is left out. The broker learns that when it starts,
+        // and needs its checkpoint for that.
+        let loaded = match node.load(&own, source).await {
+            Err(fault) if !fault.is_loss() => return Err(fault),
+            loaded => loaded.map(drop),
+        };
+        // Any other failure proves nothing: a job that was withdrawn can be recorded again.
+        let last = self.job.check_is_last(archive, Patience::Brief).await;
+        if matches!(last, Err(Fault::OtherRestore(_))) {
+            return Err(Fault::Replaced);
         }
+        dirs.release().and(loaded)
     }
 
     /// Formats the directories, or opens them as an earlier attempt at this job has left them.

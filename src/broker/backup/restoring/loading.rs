@@ -100,8 +100,11 @@ pub fn load_at_start<'a>(
         let name = CutName::parse(&loader.restore.cut).ok_or(Fault::Malformed)?;
         let cut = patience.read(archive, || archive.read_cut(name)).await?;
         let selection = loader.own_logs(Selection::new(&cut, None));
+        if let Some(checkpoint) = loader.checkpoint.read().await {
+            checkpoint.check_agrees_with(&cut)?;
+        }
         if loader.is_loaded(&selection).await? {
-            return Ok(());
+            return loader.checkpoint.remove().await;
         }
         let source = LoadSource {
             archive,
@@ -115,6 +118,26 @@ pub fn load_at_start<'a>(
         loader.load(&selection, source).await?;
         loader.checkpoint.remove().await
     })
+}
+
+/// Deals with the checkpoint of a broker that has joined a restore, but starts so late that all its
+/// partitions have had a leader. It copies what it lacks from those, but must not have more.
+pub async fn check_late_start(
+    archive: &Archive,
+    restore: &Restore,
+    config: &BrokerConfig,
+) -> Result<(), Fault> {
+    let file = CheckpointFile::in_dir(config.metadata_dir().unwrap_or_default().as_ref());
+    let Some(checkpoint) = file.read().await else {
+        return Ok(());
+    };
+    // The cut may have expired, and a broker needs no store to follow its leaders.
+    if let Some(name) = CutName::parse(&restore.cut)
+        && let Ok(cut) = archive.read_cut(name).await
+    {
+        checkpoint.check_agrees_with(&cut)?;
+    }
+    file.remove().await
 }
 
 /// Whether an interval has passed since this function last returned `true` for `last`.

@@ -34,7 +34,7 @@ pub use self::directories::{UNFINISHED_FILE, check_directories, unfinished_job};
 pub use self::download::{Damage, Download, LostRange, Part, Piece, Tolerance};
 pub use self::founding::{Founding, Order};
 pub use self::job::Job;
-pub use self::loading::{LoadSource, claim_disks, load_at_start};
+pub use self::loading::{LoadSource, check_late_start, claim_disks, load_at_start};
 pub use self::patience::Patience;
 pub use self::plan::Layout;
 pub use self::reading::{Batches, Progress, Selection};

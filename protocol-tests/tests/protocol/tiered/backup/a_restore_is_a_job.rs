@@ -11,6 +11,7 @@ use protocol_tests::cluster::{Cluster, Roles};
 use protocol_tests::log_dirs::names_in;
 use protocol_tests::metrics::MetricsEndpoint;
 use protocol_tests::process::RunningProgram;
+use protocol_tests::timeouts::SHORT_SESSION;
 use protocol_tests::topics::delete_topic;
 use protocol_tests::wait::{LIMIT, wait_until};
 use protocol_tests::wire::{Connection, now_ms};
@@ -258,6 +259,36 @@ fn a_replaced_restore_fails_and_a_broker_that_joined_it_is_refused() {
     cluster.launch(&[3]);
     let (_, output) = cluster.node_mut(3).wait_for_exit();
     assert!(output.contains("is not empty"), "{output}");
+}
+
+#[test]
+fn a_broker_is_refused_if_it_has_loaded_an_object_that_the_restore_leaves_out() {
+    skip_unless_barnabas!();
+    let site = Site::new();
+    let (_, packs) = lose_node(&site);
+    let nodes = [Roles::Both, Roles::Broker].map(|it| (BrokerKind::Barnabas, it));
+    let options = site.options(&[("default.replication.factor", "2"), SHORT_SESSION]);
+    let mut cluster = Cluster::prepare(&nodes, &options);
+    let stuck = StuckRestore::at(&packs[1], cluster.node(1), "--brokers 1,2");
+    stuck.command.signal(Signal::SIGKILL);
+    stuck.command.wait_for_exit(LIMIT);
+    stuck.put_back(&packs[1]);
+    expect_of(cluster.node(2), "restore --join --execute", 0, &[]);
+    spoil(&packs[2..3]);
+    let line = "restore --execute --brokers 1,2 --allow-loss";
+    expect_of(
+        cluster.node(1),
+        line,
+        0,
+        &["This continues", "offsets 2 to 2"],
+    );
+
+    cluster.launch(&[1, 2]);
+    let (_, output) = cluster.node_mut(2).wait_for_exit();
+    assert!(output.contains("its replicas differ"), "{output}");
+    fs::remove_dir_all(cluster.node(2).log_dir()).unwrap();
+    cluster.start_nodes(&[2]);
+    assert_eq!(cluster.equal_replicas("t").values().len(), 3);
 }
 
 #[test]
