@@ -328,9 +328,10 @@ impl TieredStorage {
         let config = self.links.options.startup_config();
         let cluster_id = &self.links.cluster_id;
         let store_id = match &self.location {
-            // The same path may lead to another directory on each machine.
-            StoreLocation::Directory(_) => random::random_uuid(),
-            bucket @ (StoreLocation::Bucket { .. } | StoreLocation::Container(_)) => {
+            // The same URL may lead to another directory or account on each machine. Both kinds of
+            // store keep the first of several claims.
+            StoreLocation::Directory(_) | StoreLocation::Container(_) => random::random_uuid(),
+            bucket @ StoreLocation::Bucket { .. } => {
                 record::id_of_bucket(cluster_id, bucket.endpoint(config), &bucket.to_string())
             }
         };
