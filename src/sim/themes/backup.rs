@@ -259,15 +259,22 @@ impl Watcher<'_> {
         for name in choices.iter().filter(is_kept) {
             let is_new = !self.cuts.borrow().contains_key(name);
             if is_new {
-                let read = Restored::read(archive, *name).await;
-                let read = read.unwrap_or_else(|fault| panic!("unreadable cut: {name}: {fault}"));
-                self.cuts.borrow_mut().insert(*name, read);
+                // A failed upload can take effect after the whole retention period of a seed.
+                let mut later = catalog.cuts.iter().filter(|it| it.id.epoch > name.id.epoch);
+                let is_too_late = later.any(|it| it.time_ms <= since_ms);
+                match Restored::read(archive, *name).await {
+                    Ok(read) => self.cuts.borrow_mut().insert(*name, read),
+                    Err(fault) if fault.is_loss() && is_too_late => continue,
+                    Err(fault) => panic!("unreadable cut: {name}: {fault}"),
+                };
             }
             if is_new || has_deletions {
                 self.cuts.borrow()[name].check_objects(&catalog);
             }
         }
-        self.newest.set(choices.first().copied());
+        let cuts = self.cuts.borrow();
+        self.newest
+            .set(choices.into_iter().find(|it| cuts.contains_key(it)));
     }
 
     /// A cut reads the ends of the logs within milliseconds, which random requests would rarely meet.
