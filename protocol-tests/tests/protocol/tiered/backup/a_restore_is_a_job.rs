@@ -298,6 +298,8 @@ fn a_former_cluster_that_goes_on_keeps_the_cut_of_a_restore() {
     let (mut former, packs) = {
         let mut former = site.prepare(&[]);
         let client = &mut former.start();
+        // This cut is there to expire.
+        former.wait_for_cut();
         client.create_topic("t", 1);
         client.produce("t", -1, &[&value(0)]);
         former.wait_for_cut();
