@@ -15,6 +15,10 @@ use barnabas_base::{LeaderEpoch, NodeId, TopicId, Uuid};
 /// The name under which a `Restore` is stored, as a topic option of `__cluster_metadata`. No
 /// request can change it, since no topic has that name.
 const OPTION: &str = "barnabas.restore";
+/// The same for the leader epoch with which the last restored topic has opened.
+const OPENING_EPOCH_OPTION: &str = "barnabas.restored.topic.epoch";
+/// The option whose value 0 keeps producers away from a topic that is being restored.
+const CLOSING_OPTION: &str = "max.message.bytes";
 
 /// The id of `__remote_log_metadata` in each rehearsal, by which tools recognize one.
 pub const REHEARSAL_LIST_ID: TopicId = TopicId(Uuid(*b"rehearsal's list"));
@@ -71,7 +75,7 @@ impl Restore {
 /// a later command continues only a restore from the same source.
 pub fn options_while_restored(source: u32) -> [(&'static str, String); 4] {
     [
-        ("max.message.bytes", "0".to_owned()),
+        (CLOSING_OPTION, "0".to_owned()),
         (
             "retention.ms",
             (i64::MAX - 1 - i64::from(source)).to_string(),
@@ -79,6 +83,20 @@ pub fn options_while_restored(source: u32) -> [(&'static str, String); 4] {
         ("retention.bytes", "-1".to_owned()),
         ("cleanup.policy", "delete".to_owned()),
     ]
+}
+
+/// Whether this change of an option opens its topic, if that is being restored.
+pub fn opens_topic(change: &ConfigRecord) -> bool {
+    change.name == CLOSING_OPTION && change.value.as_deref() != Some("0")
+}
+
+pub fn record_of_opening_epoch(epoch: LeaderEpoch) -> Record {
+    Record::Config(ConfigRecord {
+        resource_type: ResourceType::Topic.code(),
+        resource_name: CLUSTER_METADATA_TOPIC.to_owned(),
+        name: OPENING_EPOCH_OPTION.to_owned(),
+        value: Some(epoch.0.to_string()),
+    })
 }
 
 /// How far the restore of a single topic is. In both stages, consumers see no leaders and cannot
@@ -140,6 +158,13 @@ impl MetadataImage {
         })
     }
 
+    /// The leader epoch with which the last restored topic has opened.
+    pub fn opening_epoch(&self) -> Option<LeaderEpoch> {
+        let resource = Resource::topic(CLUSTER_METADATA_TOPIC);
+        let value = self.configs.option_value(&resource, OPENING_EPOCH_OPTION)?;
+        value.parse().ok().map(LeaderEpoch)
+    }
+
     /// Whether a topic has the [`options_while_restored`].
     pub fn is_being_restored(&self, topic: &str) -> bool {
         self.restore_source(topic).is_some()
@@ -166,7 +191,7 @@ impl MetadataImage {
                 .parse::<i64>()
                 .ok()
         };
-        if value("max.message.bytes")? != 0 {
+        if value(CLOSING_OPTION)? != 0 {
             return None;
         }
         let source = (i64::MAX - 1).checked_sub(value("retention.ms")?)?;

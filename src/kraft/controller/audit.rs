@@ -15,7 +15,8 @@ use barnabas_metadata::image::features::KRAFT_VERSION;
 use barnabas_metadata::image::quotas::QuotaEntity;
 use barnabas_metadata::names::CLUSTER_METADATA_TOPIC;
 use barnabas_metadata::record::{
-    ClientQuotaRecord, ConfigRecord, DelegationTokenRecord, PartitionChangeRecord, Record,
+    ClientQuotaRecord, ConfigRecord, DelegationTokenRecord, PartitionChangeRecord, PartitionRecord,
+    Record,
 };
 use barnabas_security::acl::Acl;
 use barnabas_security::audit::{Change, Requester};
@@ -70,7 +71,9 @@ impl ControllerState {
     pub(super) fn describe(&self, records: &[Record], meaning: PartitionChanges) -> Vec<Change> {
         let mut added: BTreeMap<TopicId, NewPartitions> = BTreeMap::new();
         for record in records {
-            if let Record::Partition(partition) = record {
+            if let Record::Partition(partition) = record
+                && !self.has_partition(partition)
+            {
                 let new = added.entry(partition.topic_id).or_default();
                 new.count += 1;
                 new.replication_factor = partition.replicas.len();
@@ -85,6 +88,11 @@ impl ControllerState {
             Some(change.with_new(Some(old + new.count)))
         });
         described.chain(extended).collect()
+    }
+
+    fn has_partition(&self, record: &PartitionRecord) -> bool {
+        let topic = self.image.topics.topic_by_id(record.topic_id);
+        topic.is_some_and(|it| it.partitions.contains_key(&record.partition_id))
     }
 
     /// Describes one record, or returns `None` if it is not logged. `added` has the partitions that

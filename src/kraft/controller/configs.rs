@@ -35,6 +35,7 @@ impl ControllerState {
         })?;
         let mut decision = decision.without_records_if(request.validate_only);
         self.enable_dead_letters(&mut decision.records);
+        self.raise_epochs_of_restored_topics(&mut decision.records);
         Ok(decision)
     }
 

@@ -24,6 +24,7 @@
 //! - `cordoning`: log directories that get no new replicas.
 //! - `configs`: changes of dynamic configs.
 //! - `config_rules`: the interface that validates them.
+//! - `restored_topics`: the leader epochs of a topic that returns from the backup.
 //! - `claims`: what the declared resources have created.
 //! - `acls`: creating and deleting ACLs.
 //! - `quotas`: changes of quotas.
@@ -71,6 +72,7 @@ mod reachability;
 mod reachability_test;
 mod reassign;
 pub mod requests;
+mod restored_topics;
 mod scram;
 #[cfg(test)]
 mod scram_test;

@@ -246,3 +246,24 @@ fn the_topic_exists_before_the_groups_are_read_and_their_loss_can_be_allowed() {
     let texts = ["__consumer_offsets-", "kept: 0=7", "older: 0=3"];
     node.expect(&format!("{line} --allow-loss"), 0, &texts);
 }
+
+#[test]
+fn each_restored_topic_has_a_higher_leader_epoch_than_the_one_before() {
+    skip_unless_barnabas!();
+    let site = Site::new();
+    let mut node = site.prepare(&[]);
+    let client = &mut node.start();
+    client.create_topic("t", 1);
+    write(client, 0..3);
+    let epoch = |client: &mut Connection| {
+        client.call(12, &metadata("t")).topics[0].partitions[0].leader_epoch
+    };
+    for _ in 0..2 {
+        let former = epoch(client);
+        node.wait_for_cut();
+        delete_topic(client, "t");
+        node.expect("restore --topic t --execute", 0, &[]);
+        wait_until("the epoch is higher", || epoch(client) > former);
+    }
+    assert!(!node.broker.output().contains("added partitions"));
+}

@@ -36,7 +36,7 @@ struct Consumer {
 
 impl Consumer {
     /// Starts a member whose group is at offset 0.
-    fn start(broker: &Broker, client: &str, protocol: &str, reset: &str) -> Self {
+    fn start(broker: &Broker, client: &str, protocol: &str, reset: &str, option: &str) -> Self {
         let group = format!("{protocol}-{reset}");
         let coordinator = &mut Connection::open(broker);
         find_coordinator(coordinator, GROUP, &group);
@@ -46,17 +46,10 @@ impl Consumer {
         });
         let protocol = format!("group.protocol={protocol}");
         let reset = format!("auto.offset.reset={reset}");
+        let arguments = ["t", &group, &protocol, &reset, option];
         let program = if client == "java" {
-            let arguments = ["t", &group, &protocol, &reset, "metadata.max.age.ms=500"];
             start_java_source("JavaMember.java", broker, &arguments)
         } else {
-            let arguments = [
-                "t",
-                &group,
-                &protocol,
-                &reset,
-                "topic.metadata.refresh.interval.ms=500",
-            ];
             start_python_script("confluent_member.py", broker, &arguments)
         };
         Self { group, program }
@@ -105,10 +98,20 @@ fn check_running_consumers(library: &str) {
         node.wait_for_cut();
     }
     let pack = site.objects("packs").pop().unwrap();
+    let refresh = match library {
+        "java" => "metadata.max.age.ms=500",
+        _ => "topic.metadata.refresh.interval.ms=500",
+    };
     let mut consumers = Vec::new();
     for protocol in ["classic", "consumer"] {
         for reset in ["earliest", "latest"] {
-            consumers.push(Consumer::start(&node.broker, library, protocol, reset));
+            consumers.push(Consumer::start(
+                &node.broker,
+                library,
+                protocol,
+                reset,
+                refresh,
+            ));
         }
     }
     consumers
@@ -151,6 +154,44 @@ fn check_running_consumers(library: &str) {
             consumer.group
         );
         assert_eq!(stable_offset(client, &consumer.group, "t"), Some(40));
+    }
+}
+
+#[test]
+fn consumers_that_were_ahead_of_the_cut_skip_no_new_record() {
+    skip_unless_barnabas!();
+    let site = Site::new();
+    let mut node = site.prepare(QUICK_GROUPS);
+    node.start().create_topic("t", 1);
+    // This raises the leader epoch above that of a new topic.
+    node.broker.stop();
+    let client = &mut node.start();
+    write(client, 0..10);
+    // Only automatic commits have a leader epoch here, and are repeated until the topic is back.
+    let consumers = [("java", "earliest"), ("librdkafka", "latest")].map(|(library, reset)| {
+        Consumer::start(
+            &node.broker,
+            library,
+            "classic",
+            reset,
+            "enable.auto.commit=true",
+        )
+    });
+    let wait_for_all = |event| consumers.iter().for_each(|it| it.wait_for(0, event));
+    wait_for_all("committed 0 10");
+    node.wait_for_cut();
+    let at = now_ms();
+    write(client, 10..20);
+    wait_for_all("committed 0 20");
+    node.wait_for_cut();
+    delete_topic(client, "t");
+    let line = format!("restore --topic t --execute --at {at}");
+    node.expect(&line, 0, &["is restored"]);
+    write(client, 10..30);
+    for consumer in &consumers {
+        consumer.wait_for(0, "committed 0 30");
+        let expected = Vec::from_iter((0..20).chain(10..30));
+        assert_eq!(consumer.offsets_read(), expected, "{}", consumer.group);
     }
 }
 
