@@ -22,7 +22,8 @@ const POLL_INTERVAL: Duration = Duration::from_secs(1);
 pub(super) async fn join(args: &RestoreArgs) -> Result<(), String> {
     let source = Source::for_cluster(args).await?;
     let config = &source.config;
-    check_directories(config).map_err(|why| why.to_string())?;
+    check_directories(config)
+        .map_err(|why| format!("{why}. If --join has finished here, just start the node"))?;
     let job = find_job(&source, args.execute).await?;
     check_node(config, &job)?;
     print(&format!(

@@ -34,6 +34,8 @@ pub(super) struct Source<'a> {
     topic: Option<&'a str>,
     /// Whether missing or damaged objects are left out.
     allows_loss: bool,
+    /// The cut of an interrupted restore of a topic, which is then the only choice.
+    pub(super) begun: Option<CutName>,
     pub(super) config: BrokerConfig,
     /// The location of the store, for messages.
     pub(super) store: String,
@@ -85,6 +87,7 @@ impl<'a> Source<'a> {
             args,
             topic: None,
             allows_loss: false,
+            begun: None,
             config,
             store: location.to_string(),
             archive,
@@ -101,8 +104,11 @@ impl<'a> Source<'a> {
 
     /// The cuts that the arguments allow, in the order of preference.
     pub(super) fn choices(&self) -> Vec<CutName> {
-        self.catalog
-            .choices(self.args.at, self.args.allow_incomplete)
+        let mut choices = self
+            .catalog
+            .choices(self.args.at, self.args.allow_incomplete);
+        choices.retain(|it| self.begun.is_none_or(|begun| *it == begun));
+        choices
     }
 
     /// Returns the newest cut that the arguments allow. If it lacks objects, this fails and

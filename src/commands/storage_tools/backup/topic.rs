@@ -46,11 +46,10 @@ pub(super) async fn restore(args: &RestoreArgs, topic: &str) -> Result<(), Strin
     let mut source = Source::for_topic(args, topic).await?;
     let mut target = NewLogs::connect(args, &source, name).await?;
     let is_begun = target.id.is_some();
-    let complete_cuts = source.catalog.choices(None, false);
     let mut stage = Some(TopicStage::Groups);
     if is_begun {
         let present = target.present_options().await?;
-        source.catalog.cuts = vec![target.begun_from(&present, &source.choices(), topic)?];
+        source.begun = Some(target.begun_from(&present, &source.choices(), topic)?);
         stage = present
             .get(TopicStage::OPTION)
             .and_then(|it| TopicStage::from_value(it));
@@ -92,6 +91,7 @@ pub(super) async fn restore(args: &RestoreArgs, topic: &str) -> Result<(), Strin
     if !is_begun {
         target.create(new, args.execute).await?;
     }
+    let complete_cuts = source.catalog.choices(None, false);
     let next_cut = match complete_cuts.into_iter().rfind(|it| *it > cut.name()) {
         Some(name) => NextCut::Saved(name),
         None if original == Original::Deleted => NextCut::Due,
@@ -124,6 +124,11 @@ pub(super) async fn restore(args: &RestoreArgs, topic: &str) -> Result<(), Strin
         Err(Failure::Backup(fault)) => Some(source.explain(fault, cut.name()).await),
     };
     if let Some(why) = failure {
+        if target.is_open().await {
+            return Err(format!(
+                "{why}\nThe topic {name} is open to clients, so another command has probably finished it."
+            ));
+        }
         return Err(format!(
             "{why}\nThe topic {name} is unfinished, and closed to clients. Repeat the command, or delete the topic."
         ));
@@ -288,6 +293,13 @@ impl<'a> NewLogs<'a> {
         let entries = self.admin.describe_configs(&resource, Keys::All).await;
         let entries = only(entries, "the options of the topic cannot be read")?;
         Ok(own_values(&resource[0], entries))
+    }
+
+    /// Whether the topic surely lacks the options that close it.
+    async fn is_open(&mut self) -> bool {
+        let [(closing, value), ..] = options_while_restored(0);
+        let present = self.present_options().await;
+        present.is_ok_and(|it| it.get(closing) != Some(&value))
     }
 
     /// Returns the cut from which an interrupted run of this command has begun to restore the
