@@ -10,10 +10,12 @@
 //! - `former_cluster`: checks that the cluster of the backup has stopped
 //! - `topic`: restores one topic into a running cluster
 //! - `topic_groups`: gives the groups of that topic their offsets
+//! - `earlier_topic`: finds a deleted topic of the same name
 //! - `expiry`: which restored records retention will delete
 //! - `text`: times, sizes and progress
 
 mod cluster;
+mod earlier_topic;
 mod expiry;
 mod former_cluster;
 mod joining;

@@ -10,6 +10,7 @@ use std::time::Duration;
 use tokio::sync::mpsc;
 
 use super::RestoreArgs;
+use super::earlier_topic;
 use super::expiry::Retention;
 use super::source::Source;
 use super::text::{losses, offsets, print, progress, waiting};
@@ -61,6 +62,9 @@ pub(super) async fn restore(args: &RestoreArgs, topic: &str) -> Result<(), Strin
         source.describe(&cut),
         offsets(&selection.logs)
     ));
+    if args.source.at.is_none() && !is_begun {
+        earlier_topic::check(&source, &selection).await?;
+    }
     let image = cut.image().map_err(|why| why.to_string())?;
     let options = final_options(&image, topic, &args.topic_config);
     let new = target.plan(&selection, &image, &options);

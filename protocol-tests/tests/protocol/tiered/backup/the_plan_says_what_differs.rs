@@ -55,3 +55,29 @@ fn an_earlier_cut_is_compared_with_the_newest_one() {
     );
     node.expect("restore --at 2999-01-01T00:00", 2, &["add the zone"]);
 }
+
+#[test]
+fn a_topic_that_a_client_has_created_again_does_not_hide_the_deleted_one() {
+    skip_unless_barnabas!();
+    let site = Site::new();
+    let mut node = site.prepare(&[]);
+    let client = &mut node.start();
+    client.create_topic("t", 1);
+    for offset in 0..3 {
+        write(client, offset..offset + 1);
+        node.wait_for_cut();
+    }
+    delete_topic(client, "t");
+    for other in ["a", "b", "c", "d"] {
+        client.create_topic(other, 1);
+        node.wait_for_cut();
+    }
+    client.create_topic("t", 1);
+    node.wait_for_cut();
+    let earlier = "an earlier topic t, with 1 partition and 3 offsets";
+    let line = "restore --topic t --as copy --execute";
+    node.expect(line, 1, &["this topic is empty", earlier]);
+    write(client, 0..1);
+    node.wait_for_cut();
+    node.expect(line, 0, &[earlier]);
+}
