@@ -29,18 +29,8 @@ pub(super) struct Directories {
 impl Directories {
     pub(super) fn claim(config: &BrokerConfig) -> Result<Self, Fault> {
         let paths = check_directories(config)?;
-        let mark = |dir: &PathBuf| {
-            Disk.create_dir_all(dir).map_err(failure_in(dir))?;
-            let lock = match Disk.lock(&dir.join(UNFINISHED_FILE)) {
-                Err(why) if why.kind() == io::ErrorKind::WouldBlock => {
-                    return Err(Fault::Locked(dir.clone()));
-                }
-                lock => lock.map_err(failure_in(dir))?,
-            };
-            Disk.sync_dir(dir).map_err(failure_in(dir))?;
-            Ok(lock)
-        };
-        let locks = paths.iter().map(mark).collect::<Result<_, _>>()?;
+        let locks = paths.iter().map(|dir| mark_and_lock(dir));
+        let locks = locks.collect::<Result<_, _>>()?;
         Ok(Self {
             paths,
             _locks: locks,
@@ -112,6 +102,18 @@ pub fn check_directories(config: &BrokerConfig) -> Result<Vec<PathBuf>, Fault> {
 /// The job of a restore that was interrupted on this node.
 pub fn unfinished_job(config: &BrokerConfig) -> Option<Job> {
     job_in(config.metadata_dir()?.as_ref())
+}
+
+fn mark_and_lock(dir: &Path) -> Result<FileLock, Fault> {
+    Disk.create_dir_all(dir).map_err(failure_in(dir))?;
+    let lock = match Disk.lock(&dir.join(UNFINISHED_FILE)) {
+        Err(why) if why.kind() == io::ErrorKind::WouldBlock => {
+            return Err(Fault::Locked(dir.to_owned()));
+        }
+        lock => lock.map_err(failure_in(dir))?,
+    };
+    Disk.sync_dir(dir).map_err(failure_in(dir))?;
+    Ok(lock)
 }
 
 fn job_in(dir: &Path) -> Option<Job> {

@@ -15,7 +15,7 @@ use super::service::Backup;
 use crate::cut::{Pack, PartitionKey, SavedLog, is_saved};
 use crate::fault::Fault;
 use barnabas_base::NodeId;
-use barnabas_metadata::image::topics::Topic;
+use barnabas_metadata::image::topics::{Partition, Topic};
 use barnabas_metadata::remote_segments::TopicIdPartitionEntry;
 
 /// How often in a round a log is passed on to its next leader.
@@ -166,24 +166,27 @@ impl Dispatcher {
 async fn successors(backup: &Backup, reports: &Reports) -> Reports {
     let present = Moment::find_leaders(backup).await.reports;
     let image = newest_image(&backup.tiered);
-    let successor = |key: &PartitionKey, former: Position| {
-        let Report { broker, position } = *present.get(key)?;
+    let successors = reports.iter().filter_map(|(key, former)| {
         let partition = image.topics.topic_by_id(key.0)?.partitions.get(&key.1)?;
-        let is_successor = position.epoch > former.epoch
-            && partition.leader_epoch.0 >= position.epoch
-            && is_clean_since(partition, former.epoch)
-            && position.end >= former.end;
-        let position = Position {
-            epoch: position.epoch,
-            compactions: UNKNOWN_COMPACTIONS,
-            ..former
-        };
-        is_successor.then_some(Report { broker, position })
+        let report = successor(partition, former.position, *present.get(key)?)?;
+        Some((*key, report))
+    });
+    successors.collect()
+}
+
+/// The former bounds at the present leader, if it is sure to have the same records.
+fn successor(partition: &Partition, former: Position, present: Report) -> Option<Report> {
+    let Report { broker, position } = present;
+    let is_successor = position.epoch > former.epoch
+        && partition.leader_epoch.0 >= position.epoch
+        && is_clean_since(partition, former.epoch)
+        && position.end >= former.end;
+    let position = Position {
+        epoch: position.epoch,
+        compactions: UNKNOWN_COMPACTIONS,
+        ..former
     };
-    reports
-        .iter()
-        .filter_map(|(key, it)| Some((*key, successor(key, it.position)?)))
-        .collect()
+    is_successor.then_some(Report { broker, position })
 }
 
 pub(super) fn new_log(topic: &Topic, partition: i32) -> SavedLog {
