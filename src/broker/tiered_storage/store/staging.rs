@@ -4,6 +4,7 @@
 //! list. A process that is killed during a write leaves one behind. All functions block on disk
 //! I/O.
 
+use std::collections::BTreeSet;
 use std::io;
 use std::path::{Path, PathBuf};
 
@@ -13,16 +14,23 @@ use barnabas_os::random;
 /// The crate `object_store` takes the first free number, and an object of a segment has one write.
 const FIRST_SUFFIX: &str = "#1";
 
-/// Removes what killed writes of these objects have left, and the folders that are empty then.
+/// Removes what killed writes and deletions of these objects have left: staged files and empty
+/// folders. The crate `object_store` removes a folder only right after it has deleted its last
+/// object, so a repeated deletion would leave it.
 pub(super) fn remove_leftovers(directory: &Path, keys: &[String]) {
-    let staged = keys
-        .iter()
-        .map(|it| directory.join(format!("{it}{FIRST_SUFFIX}")));
-    for file in staged.filter(|it| Disk.exists(it)) {
-        let _ = Disk.remove_file(&file);
-        // The removal of a folder fails unless the folder is empty.
-        let folders = file.ancestors().skip(1).take_while(|it| *it != directory);
-        let _ = folders.into_iter().try_for_each(std::fs::remove_dir);
+    let mut folders = BTreeSet::new();
+    for key in keys {
+        let staged = directory.join(format!("{key}{FIRST_SUFFIX}"));
+        if Disk.exists(&staged) {
+            let _ = Disk.remove_file(&staged);
+        }
+        let above = Path::new(key).ancestors().skip(1);
+        folders.extend(above.filter(|it| !it.as_os_str().is_empty()));
+    }
+    // In reverse order, each folder comes before its parent.
+    for folder in folders.into_iter().rev() {
+        // This fails unless the folder is empty.
+        let _ = std::fs::remove_dir(directory.join(folder));
     }
 }
 
@@ -97,6 +105,21 @@ mod tests {
 
     fn names_in(folder: &Path) -> Vec<String> {
         Vec::from_iter(Disk.list(folder).unwrap().into_iter().map(|it| it.name))
+    }
+
+    #[test]
+    fn empty_folders_go_wherever_a_kill_has_left_them() {
+        let store = TempDir::new();
+        for folder in ["staged/0", "emptied/0", "half-removed", "used/0"] {
+            fs::create_dir_all(store.path().join(folder)).unwrap();
+        }
+        for file in ["staged/0/object#1", "used/0/other"] {
+            fs::write(store.path().join(file), "").unwrap();
+        }
+        let keys = ["staged", "emptied", "half-removed", "used"].map(|it| format!("{it}/0/object"));
+        remove_leftovers(store.path(), &keys);
+        assert_eq!(names_in(store.path()), ["used"]);
+        assert_eq!(names_in(&store.path().join("used/0")), ["other"]);
     }
 
     #[test]
