@@ -11,7 +11,7 @@ use tempfile::TempDir;
 use crate::effect::{Endpoint, RunningNodes, wait_for_kafka_broker};
 use crate::failure::{set_up, set_up_unless};
 use crate::features::raise_to_selected_levels;
-use crate::log_dirs::{paths_in, utf8};
+use crate::log_dirs::utf8;
 use crate::measure;
 pub use crate::ports::free_port;
 use crate::process::{RunningProgram, last_lines};
@@ -446,14 +446,7 @@ impl Broker {
 
     /// Suspends the process until it gets SIGCONT.
     pub fn freeze(&self) {
-        self.process().signal(Signal::SIGSTOP);
-        // Threads continue until one of them has received the signal.
-        let threads = format!("/proc/{}/task", self.process().pid());
-        self.wait_until("all threads are suspended", || {
-            let states = paths_in(threads.as_ref()).into_iter();
-            let mut states = states.filter_map(|it| fs::read_to_string(it.join("stat")).ok());
-            states.all(|state| state.contains(") T "))
-        });
+        self.process().freeze();
     }
 
     #[track_caller]

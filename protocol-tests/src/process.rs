@@ -1,5 +1,6 @@
 //! Runs other programs, reads their output line by line, and kills them when dropped.
 
+use std::fs;
 use std::io::{BufRead, BufReader, Read, Write};
 use std::process::{Child, ChildStdin, Command, ExitStatus, Stdio};
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
@@ -10,8 +11,10 @@ use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 
 use crate::failure::{is_bug, is_crash, report_crash, report_panics, wait_ran_out};
+use crate::log_dirs::paths_in;
 use crate::pauses::{PAUSES, Signals};
 use crate::permission::require_program;
+use crate::wait::wait_until;
 
 /// The time limit of a client or a tool that runs to its end.
 pub const TOOL_LIMIT: Duration = Duration::from_secs(240);
@@ -201,6 +204,19 @@ impl RunningProgram {
 
     pub fn signal(&self, signal: Signal) {
         self.signals.send(signal);
+    }
+
+    /// Suspends the program until it gets SIGCONT.
+    pub fn freeze(&self) {
+        self.signal(Signal::SIGSTOP);
+        // Threads continue until one of them has received the signal, and a SIGCONT that comes
+        // before that cancels it.
+        let threads = format!("/proc/{}/task", self.pid());
+        wait_until("all threads are suspended", || {
+            let states = paths_in(threads.as_ref()).into_iter();
+            let mut states = states.filter_map(|it| fs::read_to_string(it.join("stat")).ok());
+            states.all(|state| state.contains(") T "))
+        });
     }
 
     pub fn close_input(&mut self) {

@@ -78,7 +78,7 @@ impl StuckRestore {
 
     /// Stops the process, and puts the object back. It opens the object anew when it continues.
     fn freeze(&self, object: &Path) {
-        self.command.signal(Signal::SIGSTOP);
+        self.command.freeze();
         self.put_back(object);
     }
 
