@@ -51,18 +51,27 @@ pub(super) fn rebuild_producers(log: &Log, now_ms: i64) -> Result<Producers, Fau
     Ok(known.producers)
 }
 
-/// The content of a snapshot at the end of `offsets`, also if the log has no such file.
+/// The content of a snapshot at the end of `offsets`, also if the log has no such file. This
+/// changes no file, so it needs no lock on the log.
 pub(super) fn snapshot_at(
     segments: &[Arc<Segment>],
     offsets: Range<i64>,
 ) -> Result<Vec<u8>, Fault> {
     let dir = segments[0].log.path().with_file_name("");
-    let snapshots = list_snapshots(Disk, &dir)?;
+    let mut snapshots = list_snapshots(Disk, &dir)?;
+    loop {
+        let known = read_producers(Disk, &dir, segments, &snapshots, offsets.clone(), i64::MIN)?;
 
-    let known = producers_at(Disk, &dir, segments, &snapshots, offsets, i64::MIN)?;
-    Ok(snapshot::encode_snapshot(
-        &known.producers.stored_producers(),
-    ))
+        // A deletion of copied segments may have replaced the only snapshot by a later one in the
+        // meantime. The result would then lack the producers of the remote part.
+        let current = list_snapshots(Disk, &dir)?;
+        let up_to_end = ..=offsets.end;
+        if current.range(up_to_end).eq(snapshots.range(up_to_end)) {
+            let producers = known.producers.stored_producers();
+            return Ok(snapshot::encode_snapshot(&producers));
+        }
+        snapshots = current;
+    }
 }
 
 /// Writes the snapshot at the base offset of a flushed segment if it is missing or damaged. The
@@ -87,9 +96,26 @@ pub(super) struct ProducersAtOffset {
     pub(super) snapshot_offset: Option<i64>,
 }
 
+/// Like [`read_producers`], but also removes the damaged snapshots that it has passed over. Only
+/// the owner of the log may do that, since a snapshot that is being written looks damaged, too.
+pub(super) fn producers_at(
+    disk: Disk,
+    dir: &Path,
+    segments: &[Arc<Segment>],
+    snapshots: &BTreeSet<i64>,
+    offsets: Range<i64>,
+    deadline: i64,
+) -> Result<ProducersAtOffset, Fault> {
+    let known = read_producers(disk, dir, segments, snapshots, offsets.clone(), deadline)?;
+    let used = known.snapshot_offset.unwrap_or(offsets.start);
+    let is_passed_over = |offset| offset > used && offset <= offsets.end;
+    remove_snapshots(disk, dir, snapshots, is_passed_over)?;
+    Ok(known)
+}
+
 /// Restores the producer state at the end of `offsets`, which begin at the log start offset.
 /// Producers whose last record is older than `deadline` are left out.
-pub(super) fn producers_at(
+fn read_producers(
     disk: Disk,
     dir: &Path,
     segments: &[Arc<Segment>],
@@ -108,13 +134,12 @@ pub(super) fn producers_at(
             continue;
         }
         let path = layout::segment_file_path(dir, offset, SegmentFile::Snapshot);
+        // If the snapshot is damaged, an older one is used, and more batches are read.
         if let Some(stored) = read_snapshot(disk, &path)? {
             producers = Producers::load(stored, deadline);
             newest = Some(offset);
             break;
         }
-        // The snapshot is damaged. An older one is used, and more batches are read.
-        ignore_missing(disk.remove_file(&path)).with_path(&path)?;
     }
     let from = newest.unwrap_or(log_start);
     let first = read::floor_segment(segments, from).unwrap_or(0);

@@ -1,11 +1,13 @@
 //! Logs that begin below their first segment, also after a power loss at any step.
 
 use std::collections::BTreeMap;
-use std::path::Path;
+use std::path::{Path, PathBuf};
+use std::{fs, thread};
 
 use super::closed_segment::ClosedSegment;
 use super::config::{LogConfig, Tiering};
 use super::excerpt::ExcerptDir;
+use super::layout::{self, SegmentFile};
 use super::log::Log;
 use super::read::{LookupResult, ReadRange};
 use super::testkit::{
@@ -122,6 +124,51 @@ fn a_log_keeps_its_start_and_its_epochs_without_its_first_segments() {
     }
 }
 
+fn snapshot_path(dir: &Path, offset: i64) -> PathBuf {
+    layout::segment_file_path(dir, offset, SegmentFile::Snapshot)
+}
+
+#[test]
+fn an_upload_leaves_a_snapshot_alone_that_is_being_written() {
+    let dir = TempDir::new();
+    let log = filled(dir.path());
+    let history = closed(&log, 10).history;
+    let unfinished = snapshot_path(dir.path(), 20);
+    fs::write(&unfinished, "").unwrap();
+    assert_eq!(closed(&log, 10).history, history);
+    assert!(unfinished.exists());
+}
+
+#[test]
+fn an_upload_knows_the_producers_while_deletions_replace_the_only_snapshot() {
+    const END: i64 = 200;
+    for _ in 0..10 {
+        let dir = TempDir::in_memory();
+        let mut log = open_crashed(dir.path(), tiered());
+        log.append(&producer_batch(7).records(1), client_append(0))
+            .unwrap();
+        for end in 1..END {
+            log.roll(end, NOW).unwrap();
+            log.append(&batch(1, 10), client_append(0)).unwrap();
+        }
+        log.roll(END, NOW).unwrap();
+        log.flush_now().unwrap();
+        let producers = closed(&log, END - 1).history.producers;
+        for offset in 2..=END {
+            fs::remove_file(snapshot_path(dir.path(), offset)).unwrap();
+        }
+        let reader = log.reader().clone();
+        let deletions = thread::spawn(move || (1..END).for_each(|it| delete_below(&mut log, it)));
+        while !deletions.is_finished() {
+            // An upload that meets a deleted segment fails, and is repeated.
+            if let Ok(Some(segment)) = reader.closed_segment(END - 1, 100) {
+                assert_eq!(segment.history.producers, producers);
+            }
+        }
+        deletions.join().unwrap();
+    }
+}
+
 #[test]
 fn the_epochs_of_the_remote_part_are_restored_from_a_copy() {
     let dir = TempDir::new();
@@ -130,7 +177,7 @@ fn the_epochs_of_the_remote_part_are_restored_from_a_copy() {
     let epochs = log.epochs.entries();
     delete_below(&mut log, 20);
     drop(log);
-    std::fs::write(dir.path().join("leader-epoch-checkpoint"), "damaged").unwrap();
+    fs::write(dir.path().join("leader-epoch-checkpoint"), "damaged").unwrap();
     let mut log = open_crashed(dir.path(), tiered());
     assert_eq!(log.epochs.entries(), epochs[2..]);
     log.restore_epochs(&history.epochs).unwrap();
@@ -284,7 +331,7 @@ fn the_chunks_of_a_segment_give_its_batches_and_aborted_transactions_back() {
         position = chunk.end_position;
     }
     assert_eq!(copied, batches);
-    assert_eq!(std::fs::read_dir(cache.path()).unwrap().count(), 0);
+    assert_eq!(fs::read_dir(cache.path()).unwrap().count(), 0);
 }
 
 #[test]
@@ -292,9 +339,9 @@ fn a_damaged_segment_is_not_copied() {
     let dir = TempDir::new();
     let log = filled(dir.path());
     let path = dir.path().join("00000000000000000010.log");
-    let mut bytes = std::fs::read(&path).unwrap();
+    let mut bytes = fs::read(&path).unwrap();
     *bytes.last_mut().unwrap() ^= 1;
-    std::fs::write(&path, bytes).unwrap();
+    fs::write(&path, bytes).unwrap();
     assert!(
         log.reader()
             .closed_segment(10, 100)
