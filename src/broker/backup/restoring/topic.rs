@@ -91,7 +91,8 @@ impl Append {
         cut::decode(&request.0)
     }
 
-    /// Appends as the leader, waits for the followers, and returns the end offset of the log.
+    /// Appends as the leader, waits for the followers, and returns the offset from which a repeated
+    /// command has to read the backup.
     pub fn apply(self, partition: Arc<Partition>) -> BoxFuture<'static, Result<i64, Fault>> {
         Box::pin(async move {
             let role = partition.check_leader(-1)?;
@@ -116,7 +117,9 @@ impl Append {
             if log_start > 0 {
                 partition.delete_records(log_start).await?;
             }
-            Ok(end)
+            // The log does not show whether an open transaction spans a gap, and must be aborted.
+            // A command that reads from its beginning meets that gap again.
+            Ok(partition.reader().first_open_txn_offset().unwrap_or(end))
         })
     }
 

@@ -393,7 +393,7 @@ impl<'a> NewLogs<'a> {
         download.tolerance = source.tolerance();
         download.patience = Patience::Unlimited(&report);
 
-        // An empty append returns the end of the log, up to which an earlier run has loaded it.
+        // An empty append tells how much an earlier run has loaded.
         let mut nexts = Vec::new();
         for (log, skipped) in selection.logs.iter().zip(&mut download.ends) {
             let mut next = Append {
@@ -452,7 +452,7 @@ impl<'a> NewLogs<'a> {
     }
 
     /// Sends one append to the leader of its partition, and retries while the leader changes. Returns
-    /// the end of the log, or 0 from a broker of version 0.6.0.
+    /// the offset at which to resume, or 0 from a broker of version 0.6.0.
     async fn append(&mut self, mut append: Append) -> Result<i64, Failure> {
         let mut retries = Retries::new(PATIENCE);
         let mut why = "it has no leader".to_owned();
@@ -465,8 +465,8 @@ impl<'a> NewLogs<'a> {
                     .await
                 {
                     Ok(response) if response.error_code == 0 => {
-                        let end = response.content.first_chunk();
-                        return Ok(end.map_or(0, |it| i64::from_be_bytes(*it)));
+                        let offset = response.content.first_chunk();
+                        return Ok(offset.map_or(0, |it| i64::from_be_bytes(*it)));
                     }
                     Ok(response) => {
                         why = String::from_utf8_lossy(&response.content).into_owned();

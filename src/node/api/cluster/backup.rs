@@ -96,10 +96,10 @@ pub(crate) async fn restore_records(
         .replicas
         .partition(append.topic, append.partition)
         .ok_or(ErrorCode::NotLeaderOrFollower)?;
-    let log_end = append.apply(partition).await.map_err(refusal)?;
+    let resume_offset = append.apply(partition).await.map_err(refusal)?;
     Ok(PrivateResponse {
         error_code: 0,
-        content: log_end.to_be_bytes().to_vec().into(),
+        content: resume_offset.to_be_bytes().to_vec().into(),
     }
     .into())
 }

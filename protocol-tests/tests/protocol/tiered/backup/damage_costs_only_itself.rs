@@ -3,10 +3,13 @@
 use std::fs;
 use std::path::PathBuf;
 
+use nix::sys::signal::Signal;
+use nix::sys::stat::Mode;
+use nix::unistd::mkfifo;
 use protocol_tests::broker::BrokerKind;
 use protocol_tests::cluster::{Cluster, Roles};
 use protocol_tests::metrics::MetricsEndpoint;
-use protocol_tests::process::run;
+use protocol_tests::process::{RunningProgram, run};
 use protocol_tests::skip_unless_barnabas;
 use protocol_tests::topics::delete_topic;
 use protocol_tests::transactions::{TransactionVersion, TransactionalProducer, read_committed};
@@ -108,15 +111,18 @@ fn a_gap_with_room_for_one_marker_aborts_two_transactions() {
         .wait_until("the marker is written", || client.end_offset("t", 0) == 3);
     node.wait_for_cut();
     let pack = site.objects("packs").pop().unwrap();
-    for value in ["joined to the aborted one", "last"] {
-        second.send(client, "t", 0, value);
-        second.commit(client);
-    }
+    second.send(client, "t", 0, "joined to the aborted one");
+    node.wait_for_cut();
+    let packs_before_commits = site.objects("packs").len();
+    second.commit(client);
+    second.send(client, "t", 0, "last");
+    second.commit(client);
     first.commit(client);
     node.broker
         .wait_until("the markers are written", || client.end_offset("t", 0) == 8);
     node.wait_for_cut();
     node.broker.stop();
+    let next_pack = site.objects("packs").remove(packs_before_commits);
     fs::remove_file(pack).unwrap();
     fs::remove_dir_all(node.broker.log_dir()).unwrap();
 
@@ -126,6 +132,23 @@ fn a_gap_with_room_for_one_marker_aborts_two_transactions() {
     let line = format!("restore --topic t --as copy --execute {cut}");
     node.expect(&line, 0, &[]);
     assert_eq!(read_committed(client, "copy", 0).values, ["last"]);
+
+    // A pipe in place of a pack stops this command between the gap and the commits.
+    let aside = next_pack.with_extension("aside");
+    fs::rename(&next_pack, &aside).unwrap();
+    mkfifo(&next_pack, Mode::S_IRWXU).unwrap();
+    let line = format!("restore --topic t --as resumed --without-groups --execute {cut}");
+    let command = RunningProgram::start("restore", &mut command_of(&node.broker, &line));
+    let aborted = format!("resumed-0/{:020}.txnindex", 0);
+    node.broker.wait_until("the gap has its marker", || {
+        assert_eq!(command.exit(), None, "{}", command.output());
+        fs::metadata(node.broker.log_dir().join(&aborted)).is_ok_and(|it| it.len() > 0)
+    });
+    command.signal(Signal::SIGKILL);
+    command.wait_for_exit(LIMIT);
+    fs::rename(aside, next_pack).unwrap();
+    node.expect(&line, 0, &["will be completed"]);
+    assert_eq!(read_committed(client, "resumed", 0).values, ["last"]);
 }
 
 #[test]
