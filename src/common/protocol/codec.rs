@@ -91,7 +91,7 @@ pub fn encode<T: Field>(value: &T, version: i16, flexible: bool, out: &mut Vec<u
     value.write(&mut Writer::new(out, version, flexible));
 }
 
-/// The number of bytes that [`encode`] appends. Only the values of tagged fields are encoded for it.
+/// The number of bytes that [`encode`] appends.
 pub(crate) fn encoded_len<T: Field>(value: &T, version: i16, flexible: bool) -> usize {
     let mut writer = Writer {
         out: None,
@@ -254,25 +254,26 @@ impl<'a> Writer<'a> {
         }
     }
 
-    /// Encodes a tagged section with its fields in ascending order. Classic versions have no tagged
-    /// section.
-    pub fn tags(&mut self, fields: &[(u32, Vec<u8>)]) {
-        if !self.flexible {
-            return;
-        }
-        self.unsigned_varint(length_as_u32(fields.len()));
-        for (tag, bytes) in fields {
-            self.unsigned_varint(*tag);
-            self.unsigned_varint(length_as_u32(bytes.len()));
-            self.put(bytes);
+    /// Begins a tagged section. Classic versions have none.
+    pub fn tag_count(&mut self, count: usize) {
+        if self.flexible {
+            self.unsigned_varint(length_as_u32(count));
         }
     }
 
-    /// Encodes the value of a tagged field into a buffer of its own, to be passed to `tags`.
-    pub fn tagged<T: Field>(&self, value: &T) -> Vec<u8> {
-        let mut bytes = Vec::new();
-        value.write(&mut Writer::new(&mut bytes, self.version, true));
-        bytes
+    /// Encodes one field of a tagged section. The tags must ascend.
+    pub fn tagged<T: Field>(&mut self, tag: u32, value: &T) {
+        if !self.flexible {
+            return;
+        }
+        let len = encoded_len(value, self.version, true);
+        self.unsigned_varint(tag);
+        self.unsigned_varint(length_as_u32(len));
+        if self.out.is_some() {
+            value.write(self);
+        } else {
+            self.counted += len;
+        }
     }
 
     #[inline]
@@ -549,8 +550,10 @@ impl Field for RawTaggedFields {
     }
 
     fn write(&self, writer: &mut Writer<'_>) {
-        let fields: Vec<_> = self.0.iter().map(|(tag, b)| (*tag, b.to_vec())).collect();
-        writer.tags(&fields);
+        writer.tag_count(self.0.len());
+        for (tag, content) in &self.0 {
+            writer.tagged(*tag, &TagContent(Some(content.clone())));
+        }
     }
 }
 
@@ -640,22 +643,21 @@ macro_rules! message {
                 Ok(value)
             }
 
-            #[allow(unused_mut, reason = "a struct may have no tagged fields")]
             fn write(&self, writer: &mut $crate::codec::Writer<'_>) {
                 $(if $crate::codec::message!(@has writer $($versions)?) {
                     $crate::codec::Field::write(&self.$field, writer);
                 })*
-                let mut tags = Vec::new();
-                $($({
+                // Each of these variables is the value of a tagged field, if that has to be sent.
+                $($(let $tag_field = {
                     let absent: $tag_ty =
                         $crate::codec::message!(@default $($tag_default)?);
-                    if $crate::codec::message!(@has writer $($tag_versions)?)
-                        && self.$tag_field != absent
-                    {
-                        tags.push(($tag, writer.tagged(&self.$tag_field)));
-                    }
+                    let exists = $crate::codec::message!(@has writer $($tag_versions)?);
+                    Some(&self.$tag_field).filter(|it| exists && **it != absent)
+                };)*)?
+                writer.tag_count(0 $($(+ usize::from($tag_field.is_some()))*)?);
+                $($(if let Some(value) = $tag_field {
+                    writer.tagged($tag, value);
                 })*)?
-                writer.tags(&tags);
             }
         }
 

@@ -24,7 +24,7 @@ impl ShareFetchFrame {
         out.extend([0; SIZE_LEN]);
         let mut writer = Writer::new(&mut out, version, true);
         correlation_id.write(&mut writer);
-        writer.tags(&[]);
+        writer.tag_count(0);
         response.throttle_time_ms.write(&mut writer);
         response.error_code.write(&mut writer);
         response.error_message.write(&mut writer);
@@ -42,12 +42,12 @@ impl ShareFetchFrame {
                 slices.extend(slice.map(|slice| (out.len(), slice)));
                 writer = Writer::new(&mut out, version, true);
                 partition.acquired_records.write(&mut writer);
-                writer.tags(&[]);
+                writer.tag_count(0);
             }
-            writer.tags(&[]);
+            writer.tag_count(0);
         }
         response.node_endpoints.write(&mut writer);
-        writer.tags(&[]);
+        writer.tag_count(0);
         let size = out.len() - SIZE_LEN + slices.iter().map(|it| it.1.len).sum::<usize>();
         out[..SIZE_LEN].copy_from_slice(&i32::try_from(size)?.to_be_bytes());
         Ok(insert_slices(out.into(), slices))

@@ -151,7 +151,7 @@ fn encode_version_0<T: Field>(field: Option<&T>) -> Vec<u8> {
     if let Some(field) = field {
         field.write(&mut writer);
     }
-    writer.tags(&[]);
+    writer.tag_count(0);
     out
 }
 
