@@ -20,7 +20,7 @@
 //! - `share_settings`: the options that apply to a share group.
 //! - `dead_letters`: writes the records that share groups give up to other topics.
 //! - `lag`: the offsets and timestamps from which the lag of groups is computed.
-//! - `misses`: tells coordinators which records their consumers have found deleted.
+//! - `misses`: reports to coordinators which records their consumers have found deleted.
 //! - `miss_table`: keeps these misses, and decides which belong to a commit.
 //! - `leaders`: requests to other brokers.
 

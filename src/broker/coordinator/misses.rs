@@ -1,5 +1,5 @@
-//! Tells coordinators which records their consumers have found deleted, so that a commit across
-//! such a gap counts as a loss.
+//! Reports to coordinators which records their consumers have found deleted, so that a commit
+//! across such a gap counts as a loss.
 //!
 //! A *miss* is a read below the log start offset. Only the leader sees it, and a Fetch request names
 //! no group. So the leader sends the miss with the client id to all brokers, and each of them

@@ -1,5 +1,5 @@
-//! How far the console producer has come with its input. After a failure, it tells the user which
-//! lines to send again, so that a repetition writes no record twice.
+//! How far the console producer has come with its input. After a failure, it names the lines to
+//! send again, so that a repetition writes no record twice.
 
 use std::fmt;
 

@@ -40,7 +40,7 @@ message! {
         used_share: f64,
     }
 
-    /// Tells another broker where a client reads.
+    /// The positions at which a client reads, for another broker.
     pub struct ReadReport {
         client_id: Arc<str>,
         // Known only for the offsets at which a member begins.

@@ -1,7 +1,7 @@
 //! A key or a value as people see it. There is one such form, and encoding it gives the same value
 //! or an error, never another value.
 
-/// The JSON of a key or a value, and what a reader cannot tell from that text.
+/// The JSON of a key or a value, and the facts about it that the text does not show.
 #[derive(Debug, Default)]
 pub struct Shown {
     /// One line of JSON.

@@ -393,7 +393,7 @@ impl<'a> NewLogs<'a> {
         download.tolerance = source.tolerance();
         download.patience = Patience::Unlimited(&report);
 
-        // An empty append tells how much an earlier run has loaded.
+        // An empty append returns how much an earlier run has loaded.
         let mut nexts = Vec::new();
         for (log, skipped) in selection.logs.iter().zip(&mut download.ends) {
             let mut next = Append {
