@@ -183,6 +183,7 @@ pub(super) fn client_error(fault: &PartitionFault) -> ErrorCode {
         | PartitionFault::Offline => ErrorCode::CoordinatorLoadInProgress,
         PartitionFault::NoReplica
         | PartitionFault::Deleted
+        | PartitionFault::Mirrored
         | PartitionFault::NotLeader
         | PartitionFault::FencedLeaderEpoch
         | PartitionFault::UnknownLeaderEpoch

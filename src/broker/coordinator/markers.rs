@@ -230,6 +230,8 @@ impl MarkerWriter {
             .await
         {
             Ok(end) => end,
+            // The transaction has no records here, or gets its marker from the mirror's source.
+            Err(LeaderAppendError::Unavailable(PartitionFault::Mirrored)) => return Ok(()),
             Err(LeaderAppendError::Unavailable(fault)) => return Err(retriable_error(fault)),
             Err(rejected) => {
                 return Err(producer_error(&rejected).unwrap_or(ErrorCode::KafkaStorageError));
@@ -265,6 +267,7 @@ pub(super) fn retriable_error(fault: PartitionFault) -> ErrorCode {
         | PartitionFault::FencedLeaderEpoch
         | PartitionFault::UnknownLeaderEpoch => ErrorCode::NotLeaderOrFollower,
         PartitionFault::Offline
+        | PartitionFault::Mirrored
         | PartitionFault::OffsetOutOfRange
         | PartitionFault::Read(_)
         | PartitionFault::Write(_)

@@ -6,6 +6,7 @@
 //! - [`log`]: appends to the log
 //! - [`pipelined_batches`]: appends several batches with one write
 //! - [`copied_batches`]: appends the batches of another log
+//! - [`abort_markers`]: ends the transactions that are open in such a copy
 //! - [`read`]: reads it without locking it
 //! - [`large_batches`]: limits the memory of reads that decompress
 //! - [`batch_list`]: lists the batches at an offset
@@ -49,6 +50,7 @@
 //! - [`file_cache`]: limits the number of open files
 //! - [`fault`]: errors of the disk, and corrupt files
 
+mod abort_markers;
 mod active_segment;
 pub mod batch_list;
 mod checkpoint;

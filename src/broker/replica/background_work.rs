@@ -64,6 +64,8 @@ pub(crate) struct BackgroundWork {
     pub(super) lag_checks: ChangedPartitions,
     /// Leaders that serve no requests until their log has been compared with remote storage.
     pub(super) held_leaders: ChangedPartitions,
+    /// Leaders that serve no requests until they have set aside what their mirror's source lacks.
+    pub(super) diverged_leaders: ChangedPartitions,
     /// Counts the partitions that have gone offline, which fetchers must leave out.
     pub(super) offline_count: AtomicU64,
     /// Signals that logs were created, whose directories are not durable yet.

@@ -25,6 +25,11 @@ pub enum PartitionFault {
     FencedLeaderEpoch,
     #[error("the leader epoch in the request is newer than the current one")]
     UnknownLeaderEpoch,
+    #[error(
+        "the topic is the copy of a topic in another cluster, and takes no records until `barnabas \
+         mirror promote` has made it writable"
+    )]
+    Mirrored,
     /// Nothing was appended.
     #[error("fewer replicas are in sync than min.insync.replicas")]
     NotEnoughReplicas,

@@ -160,7 +160,7 @@ impl ReplicaManager {
     ) {
         partition.apply_throttles(topic_config, self.node);
         partition.end_tiering();
-        let role = LeaderAndIsr::from_registration(registration, topic_config.isr_limits);
+        let role = LeaderAndIsr::from_registration(registration, topic_config);
         debug!(partition = %partition.name, leader = role.leader.0, epoch = role.leader_epoch.0, "applying leader and ISR");
         if registration.has_leader() && registration.isr.contains(&self.node) {
             partition.was_in_sync.store(true, Ordering::Relaxed);
@@ -170,9 +170,14 @@ impl ReplicaManager {
         // `replication/held_leaders.rs`). The hold is set before the new role, so that the leader
         // serves no request in between. It is queued only afterwards, because tiered storage needs
         // the role.
-        let is_held = partition.hold_if_incomplete(registration, self.has_crashed());
+        let has_diverged = partition.hold_if_diverged(&role);
+        let is_held =
+            !has_diverged && partition.hold_if_incomplete(registration, self.has_crashed());
         if let Err(fault) = partition.set_leader_and_isr(role, &image.brokers) {
             self.background.report_fault(&partition.name, &fault);
+        }
+        if has_diverged {
+            self.background.diverged_leaders.insert(partition.key());
         }
         if is_held {
             self.background.held_leaders.insert(partition.key());
@@ -289,7 +294,7 @@ impl ReplicaManager {
                 if is_news && (!fault.is_transient() || self.background.take_warning_turn()) {
                     error!(partition = %topic_partition, %fault, "cannot create the log of the partition, retrying every second");
                 }
-                let state = LeaderAndIsr::from_registration(registration, topic_config.isr_limits);
+                let state = LeaderAndIsr::from_registration(registration, topic_config);
                 self.withdraw_without_log(key, &state);
                 self.background
                     .retry_log_creation_at(clock::now() + RETRY_DELAY);

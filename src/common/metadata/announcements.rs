@@ -17,6 +17,9 @@ pub const SCHEMA_REGISTRY: &str = "barnabas.schema.registry";
 /// differences.
 pub const BACKUP_DIFFERENCES: &str = "barnabas.backup.differences";
 
+/// The broker keeps producers away from mirrored topics, and takes the records of a mirror.
+pub const MIRRORS: &str = "barnabas.mirrors";
+
 /// The announcement that a broker with several listeners connects to other brokers through the
 /// listener `name`.
 pub fn inter_broker_listener(name: &str) -> String {
@@ -30,6 +33,10 @@ impl BrokerRegistration {
 
     pub fn reads_backup_differences(&self) -> bool {
         self.features.contains_key(BACKUP_DIFFERENCES)
+    }
+
+    pub fn serves_mirrors(&self) -> bool {
+        self.features.contains_key(MIRRORS)
     }
 
     pub fn serves_schema_registry(&self) -> bool {

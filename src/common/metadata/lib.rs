@@ -12,6 +12,7 @@
 //! - `support`: the levels that this release supports, and why it refuses others
 //! - `bootstrap`: the first records of a new cluster
 //! - `restores`: the restore that has founded a cluster, or that fills a topic
+//! - `mirrors`: the links between mirrored topics and their sources
 //! - `claims`: what the declared resources have created
 //! - `remote_segments`: the records of `__remote_log_metadata`, for tiered storage and `dump-log`
 
@@ -19,6 +20,7 @@ pub mod announcements;
 pub mod bootstrap;
 pub mod claims;
 pub mod image;
+pub mod mirrors;
 pub mod names;
 pub mod own_topics;
 pub mod placement;

@@ -24,6 +24,7 @@
 //! - `subscription`: subscriptions and assignments of consumer groups.
 //! - `otlp`: the metrics that clients push.
 //! - `private_apis`: the APIs that only the nodes of Barnabas use.
+//! - `mirror`: the messages of `barnabas mirror`.
 //! - `tags`: fields added to Kafka's messages.
 //! - `sync_proof`: the field that shows which logs have lost nothing in a crash.
 //! - `process_check`: the field that shows whether a connection leads straight to a process.
@@ -40,6 +41,7 @@ pub mod header;
 pub mod inspect;
 pub mod layout;
 pub mod messages;
+pub mod mirror;
 pub mod otlp;
 pub mod private_apis;
 pub mod process_check;

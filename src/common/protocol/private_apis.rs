@@ -71,6 +71,12 @@ private_requests! {
     BackupMessageRequest = 16965;
     /// Batches from `barnabas restore --topic`, as `backup/restoring/topic.rs` defines them.
     RestoreRecordsRequest = 16966;
+    /// Changes the links of mirrored topics. `mirror.rs` defines this request and those below.
+    AlterMirrorsRequest = 16967;
+    DescribeMirrorsRequest = 16968;
+    MirrorRecordsRequest = 16969;
+    MirrorOffsetsRequest = 16970;
+    ReportMirrorsRequest = 16971;
 }
 
 #[derive(Debug, Default)]

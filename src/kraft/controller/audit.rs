@@ -13,6 +13,7 @@ use barnabas_metadata::image::acls::acl_of;
 use barnabas_metadata::image::configs::{Resource, ResourceType};
 use barnabas_metadata::image::features::KRAFT_VERSION;
 use barnabas_metadata::image::quotas::QuotaEntity;
+use barnabas_metadata::mirrors::link_in;
 use barnabas_metadata::names::CLUSTER_METADATA_TOPIC;
 use barnabas_metadata::record::{
     ClientQuotaRecord, ConfigRecord, DelegationTokenRecord, PartitionChangeRecord, PartitionRecord,
@@ -170,12 +171,24 @@ impl ControllerState {
         })
     }
 
+    /// The other options of `__cluster_metadata` are bookkeeping. The changes that they accompany have
+    /// their own lines.
+    fn describe_link(&self, record: &ConfigRecord) -> Option<Change> {
+        let (id, link) = link_in(record)?;
+        let topic = self.image.topics.topic_by_id(id)?;
+        let old = self.image.mirror_link(id).map(|it| it.state.name());
+        let change = Change::new("changed the mirror of a topic", &topic.name);
+        let change = change.with_key(&link.source.cluster_id).with_old(old);
+        Some(change.with_new(Some(link.state.name())))
+    }
+
     fn describe_option(&self, record: &ConfigRecord) -> Option<Change> {
         let kind = ResourceType::from_code(record.resource_type)?;
         let name = record.resource_name.as_str();
         let resource = match kind {
-            // Claims are bookkeeping. The changes that they accompany have their own lines.
-            ResourceType::Topic if name == CLUSTER_METADATA_TOPIC => return None,
+            ResourceType::Topic if name == CLUSTER_METADATA_TOPIC => {
+                return self.describe_link(record);
+            }
             ResourceType::Topic => format!("topic {name}"),
             ResourceType::Broker if name.is_empty() => "all brokers".to_owned(),
             ResourceType::Broker | ResourceType::BrokerLogger => format!("broker {name}"),

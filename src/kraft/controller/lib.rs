@@ -25,6 +25,7 @@
 //! - `configs`: changes of dynamic configs.
 //! - `config_rules`: the interface that validates them.
 //! - `restored_topics`: the leader epochs of a topic that returns from the backup.
+//! - `mirrors`: the links of mirrored topics.
 //! - `claims`: what the declared resources have created.
 //! - `acls`: creating and deleting ACLs.
 //! - `quotas`: changes of quotas.
@@ -60,6 +61,7 @@ mod last_replicas;
 mod log_comparison;
 #[cfg(test)]
 mod log_comparison_test;
+mod mirrors;
 mod own_topics;
 mod partition_change;
 mod partitions;
@@ -168,6 +170,9 @@ impl Controller {
             Event::DeleteAcls(e) => answer(state.delete_acls(&e), Answer::DeleteAcls),
             Event::AlterClientQuotas(e) => {
                 answer(state.alter_client_quotas(&e), Answer::AlterClientQuotas)
+            }
+            Event::AlterMirrors(e) => {
+                answer(state.alter_mirrors(&e, now.wall_ms), Answer::AlterMirrors)
             }
             Event::UpdateFeatures(e) => answer(state.update_features(&e), Answer::UpdateFeatures),
             Event::AlterCredentials(e) => {

@@ -17,6 +17,7 @@ use barnabas_protocol::error::{ErrorCode, Refusal};
 use barnabas_protocol::messages::broker_heartbeat::{
     LeaderlessPartition, LogDescription, PeerCheck,
 };
+use barnabas_protocol::mirror::LinkChange;
 use barnabas_protocol::sync_proof::SyncProof;
 use barnabas_security::acl::{Acl, AclFilter};
 use barnabas_security::audit::Requester;
@@ -40,6 +41,7 @@ define_requests! {
     CreateAcls -> Result<Vec<Result<(), Refusal>>, Refusal>;
     DeleteAcls -> Result<Vec<Result<Vec<Acl>, Refusal>>, Refusal>;
     AlterClientQuotas -> Result<BTreeMap<QuotaEntity, Result<(), Refusal>>, Refusal>;
+    AlterMirrors -> Result<Vec<Result<(), Refusal>>, Refusal>;
     UpdateFeatures -> Result<(), Refusal>;
     AlterCredentials -> Result<Vec<(String, Result<(), Refusal>)>, Refusal>;
     CreateToken -> Result<Result<CreatedToken, ErrorCode>, Refusal>;
@@ -298,6 +300,9 @@ pub struct QuotaAlteration {
     pub has_unknown_host: bool,
     pub changes: NamedValues<f64>,
 }
+
+#[derive(Clone, Debug)]
+pub struct AlterMirrors(pub Vec<LinkChange>);
 
 #[derive(Clone, Debug)]
 pub struct UpdateFeatures {

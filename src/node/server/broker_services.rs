@@ -111,6 +111,7 @@ pub(super) fn create(
         lag,
         lost_tails,
         misses,
+        mirror_reports: Default::default(),
         backup: None,
         registry,
         producer_ids: Default::default(),

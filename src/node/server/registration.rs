@@ -203,7 +203,7 @@ pub(super) async fn register_broker(
 
 /// Facts that the registration has no field for, encoded as names of supported features.
 fn announced_features(config: &BrokerConfig) -> Vec<broker_registration_request::Feature> {
-    let mut names = Vec::new();
+    let mut names = vec![announcements::MIRRORS.to_owned()];
     if config.registry.is_some() {
         names.push(announcements::SCHEMA_REGISTRY.to_owned());
     }

@@ -14,11 +14,12 @@ use futures_util::{StreamExt, stream};
 use tokio::sync::mpsc;
 
 use super::patience::Patience;
-use super::reading::{Batches, DOWNLOADS, NeededPack, Progress, Selection, bytes_below};
+use super::reading::{Batches, DOWNLOADS, NeededPack, Progress, Selection};
 use crate::archive::{Archive, Slice};
 use crate::fault::Fault;
 use barnabas_base::Uuid;
 use barnabas_protocol::codec::message;
+use barnabas_protocol::records::copies::bytes_below;
 
 /// At most one in so many objects is downloaded ahead, because a kill wastes those.
 const OBJECTS_FOR_A_DOWNLOAD: usize = 30;

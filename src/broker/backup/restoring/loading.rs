@@ -19,9 +19,9 @@ use tokio::sync::mpsc;
 
 use super::checkpoint::{Checkpoint, CheckpointFile, NO_REPLICA};
 use super::download::{Damage, Part, Piece, Tolerance};
-use super::markers::{Ending, abort_across_gap, abort_markers};
+use super::markers::{Ending, abort_across_gap};
 use super::patience::Patience;
-use super::reading::{Progress, Selection, bytes_below};
+use super::reading::{Progress, Selection};
 use super::segment_list::batches_of_list;
 use crate::archive::Archive;
 use crate::catalog::CutName;
@@ -36,6 +36,7 @@ use barnabas_metadata::names::REMOTE_LOG_METADATA_TOPIC;
 use barnabas_metadata::restores::Restore;
 use barnabas_os::disk::Disk;
 use barnabas_os::{clock, tasks};
+use barnabas_protocol::records::copies::bytes_below;
 use barnabas_replica::manager::ReplicaManager;
 use barnabas_replica::partition::Partition;
 
@@ -485,7 +486,9 @@ impl Addition {
             Self::Loss { offsets, time_ms } => {
                 let free = offsets.start.max(log_end)..offsets.end;
                 let epoch = partition.reader().latest_epoch().unwrap_or(LeaderEpoch(-1));
-                abort_markers(partition, free, epoch, *time_ms).into()
+                partition
+                    .with_log(|log| log.abort_markers(free, epoch, *time_ms))
+                    .into()
             }
         };
         Ok(partition.append_restored(&batches, None)?)

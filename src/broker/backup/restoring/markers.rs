@@ -1,15 +1,12 @@
 //! The batches that a restore adds to a log or changes in it, so that no transaction stays open and
 //! no aborted record becomes visible.
 
-use std::ops::Range;
-
 use bytes::Bytes;
 
 use barnabas_base::LeaderEpoch;
 use barnabas_log::producers::ActiveProducer;
 use barnabas_protocol::records::any_batch::AnyBatches;
-use barnabas_protocol::records::build::BatchBuilder;
-use barnabas_protocol::records::control::ControlRecord;
+use barnabas_protocol::records::copies::empty_batch;
 use barnabas_replica::partition::Partition;
 
 /// What follows the saved batches of a log.
@@ -30,30 +27,12 @@ impl Ending {
         let mut bytes = Vec::new();
         if log_end < self.end {
             let latest = partition.reader().latest_epoch().map_or(-1, |it| it.0);
-            bytes =
-                built(BatchBuilder::new(self.end - 1).leader_epoch(self.last_epoch.max(latest)));
+            bytes = empty_batch(self.end - 1, LeaderEpoch(self.last_epoch.max(latest)));
         }
         let free = log_end.max(self.end)..i64::MAX;
-        bytes.extend(abort_markers(partition, free, self.epoch, self.time_ms));
+        bytes.extend(partition.with_log(|log| log.abort_markers(free, self.epoch, self.time_ms)));
         bytes
     }
-}
-
-/// A marker that aborts each open transaction of a log, as far as there are free offsets.
-pub(super) fn abort_markers(
-    partition: &Partition,
-    free: Range<i64>,
-    epoch: LeaderEpoch,
-    time_ms: i64,
-) -> Vec<u8> {
-    let mut open = partition.with_log(|log| log.open_transactions_below(i64::MAX));
-    // Every replica appends these markers by itself, so their order must be the same
-    // everywhere.
-    open.sort_by_key(|it| it.producer_id);
-    let markers = open.iter().zip(free);
-    markers
-        .flat_map(|(it, offset)| abort_marker(it, offset, epoch, time_ms))
-        .collect()
 }
 
 /// Turns the marker of each transaction that began before `gap` into one that aborts it.
@@ -81,28 +60,10 @@ pub(super) fn abort_across_gap(partition: &Partition, gap: Option<i64>, batches:
                 };
                 let epoch = LeaderEpoch(header.partition_leader_epoch);
                 let offset = header.base_offset;
-                bytes.extend(abort_marker(&producer, offset, epoch, header.max_timestamp));
+                bytes.extend(producer.abort_marker(offset, epoch, header.max_timestamp));
             }
             Some(_) | None => bytes.extend(batch.bytes()),
         }
     }
     bytes.into()
-}
-
-fn abort_marker(of: &ActiveProducer, offset: i64, epoch: LeaderEpoch, time_ms: i64) -> Vec<u8> {
-    let abort = ControlRecord::EndTransaction {
-        committed: false,
-        coordinator_epoch: of.coordinator_epoch.max(0),
-    };
-    let batch = BatchBuilder::new(offset).leader_epoch(epoch.0);
-    let batch = batch.producer(of.producer_id, of.epoch, -1);
-    let mut batch = batch.transactional().control();
-    batch.append(time_ms, Some(&abort.key()), Some(&abort.value()), &[]);
-    built(batch)
-}
-
-pub(super) fn built(batch: BatchBuilder) -> Vec<u8> {
-    batch
-        .build()
-        .expect("building a batch in memory never fails")
 }

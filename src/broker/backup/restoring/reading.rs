@@ -13,7 +13,6 @@ use crate::archive::Archive;
 use crate::catalog::Catalog;
 use crate::cut::{Cut, Pack, SavedLog};
 use crate::fault::Fault;
-use barnabas_protocol::records::any_batch::AnyBatches;
 use barnabas_tiered_storage::list::state::RemoteSegment;
 use barnabas_tiered_storage::objects::{self, INDEXES, LOG};
 
@@ -178,12 +177,4 @@ impl SavedLog {
             .map(|it| (it.leader_epoch, it.offset))
             .collect()
     }
-}
-
-/// The size of the leading batches that end below an offset.
-pub(super) fn bytes_below(batches: &[u8], offset: i64) -> usize {
-    let below = AnyBatches::new(batches)
-        .map_while(Result::ok)
-        .take_while(|it| it.last_offset() < offset);
-    below.map(|it| it.bytes().len()).sum()
 }

@@ -5,7 +5,6 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 
-use super::markers::built;
 use crate::catalog::Catalog;
 use crate::cut::{Cut, PartitionKey};
 use barnabas_base::NodeId;
@@ -65,7 +64,12 @@ pub(super) fn batches_of_list(
         let mut batch =
             BatchBuilder::new((batches.len() as u64).cast_signed()).leader_epoch(restore.epoch.0);
         batch.append(cut.time_ms, None, Some(&record.encode()), &[]);
-        batches.push(built(batch).into());
+        let built = batch.build();
+        batches.push(
+            built
+                .expect("building a batch in memory never fails")
+                .into(),
+        );
     }
     all
 }

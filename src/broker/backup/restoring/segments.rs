@@ -8,10 +8,11 @@ use futures_util::StreamExt;
 use tokio::sync::mpsc;
 
 use super::download::{Damage, Download, Part, Piece};
-use super::reading::{DOWNLOADS, Progress, bytes_below};
+use super::reading::{DOWNLOADS, Progress};
 use crate::archive::Archive;
 use crate::fault::Fault;
 use barnabas_protocol::records::any_batch::AnyBatches;
+use barnabas_protocol::records::copies::bytes_below;
 use barnabas_tiered_storage::list::state::RemoteSegment;
 
 /// The wanted part of a segment.

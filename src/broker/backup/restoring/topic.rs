@@ -8,8 +8,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 
-use super::markers::{Ending, abort_across_gap, abort_markers};
-use super::reading::bytes_below;
+use super::markers::{Ending, abort_across_gap};
 use crate::catalog::CutName;
 use crate::cut;
 use crate::fault::{Fault, blocking};
@@ -17,8 +16,8 @@ use barnabas_base::{LeaderEpoch, TopicId};
 use barnabas_os::clock;
 use barnabas_protocol::codec::message;
 use barnabas_protocol::private_apis::RestoreRecordsRequest;
-use barnabas_protocol::records::any_batch::{AnyBatch, AnyBatches};
 use barnabas_protocol::records::checksum::crc32c;
+use barnabas_protocol::records::copies::{OFFSET_MAX, adopt, bytes_below};
 use barnabas_replica::partition::{Partition, commit};
 
 const COMMIT_TIMEOUT: Duration = Duration::from_secs(10);
@@ -26,8 +25,6 @@ const COMMIT_TIMEOUT: Duration = Duration::from_secs(10);
 /// running, and its next batches would otherwise be taken for duplicates or refused as out of
 /// order.
 const SAVED_PRODUCER_BIT: i64 = 1 << 62;
-/// Requests with higher offsets are refused, so that later appends cannot overflow.
-const OFFSET_MAX: i64 = 1 << 62;
 
 /// The checksum by which the options of an unfinished topic identify its cut, and its name in there.
 pub fn source_checksum(cut: CutName, topic: &str) -> u32 {
@@ -144,30 +141,9 @@ impl Append {
         }
         if (0..OFFSET_MAX).contains(&self.lost_until) {
             let free = log_end..self.lost_until;
-            return Ok(abort_markers(partition, free, epoch, clock::wall_ms()));
+            return Ok(partition.with_log(|log| log.abort_markers(free, epoch, clock::wall_ms())));
         }
         let new = &self.batches[bytes_below(&self.batches, log_end)..];
-        let mut bytes = Vec::new();
-        for batch in AnyBatches::new(new) {
-            let intact = batch
-                .ok()
-                .filter(|it| it.check_crc().is_ok() && it.last_offset() < OFFSET_MAX);
-            match intact.ok_or(Fault::Malformed)? {
-                AnyBatch::Current(batch) => {
-                    let mut header = batch.header;
-                    header.partition_leader_epoch = epoch.0;
-                    if header.has_producer_id() {
-                        header.producer_id |= SAVED_PRODUCER_BIT;
-                        header.set_checksum(batch.records_bytes());
-                    }
-                    bytes.extend(header.to_bytes());
-                    bytes.extend(batch.records_bytes());
-                }
-                legacy @ AnyBatch::Legacy(_) => bytes.extend(legacy.bytes()),
-            }
-        }
-        (bytes.len() == new.len())
-            .then_some(bytes)
-            .ok_or(Fault::Malformed)
+        adopt(new, epoch, |id| id | SAVED_PRODUCER_BIT).ok_or(Fault::Malformed)
     }
 }

@@ -277,6 +277,7 @@ impl GroupMachine {
                 self.raise_offsets(ctx, &req);
                 Answer::RaiseOffsets(())
             }
+            Event::MirrorOffsets(req) => Answer::MirrorOffsets(self.mirror_offsets(ctx, &req)),
             Event::RestoreOffsets(req) => Answer::RestoreOffsets(self.restore_offsets(ctx, &req)),
             Event::RestoreShareOffsets(req) => {
                 Answer::RestoreShareOffsets(self.restore_share_offsets(ctx, request_id, &req.0)?)

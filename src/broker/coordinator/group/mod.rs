@@ -14,6 +14,7 @@
 //! - `offsets`: commits, fetches, deletes and expires offsets.
 //! - `lost_offsets`: decides which commits lie in records that an unclean election has lost.
 //! - `skips`: decides which commits skip deleted records.
+//! - `mirrored_offsets`: gives groups the offsets that they have at the source of a mirror.
 //! - `restored_offsets`: gives groups their offsets for a topic that returns from the backup.
 //! - `describe`: lists, describes and deletes groups.
 //! - `rebalance_log`: logs each rebalance with its reason and duration.
@@ -36,6 +37,7 @@ mod lost_offsets;
 #[cfg(test)]
 mod lost_offsets_test;
 mod machine;
+mod mirrored_offsets;
 pub mod modern;
 mod offsets;
 #[cfg(test)]

@@ -48,9 +48,10 @@ impl TxnCoordinator {
                 let log = partition.reader();
 
                 // Skip a partition if neither it nor any coordinator can have lost records, or if
-                // its disk hangs. A topic that is being restored has transactions that no
-                // coordinator owns, but their markers are still to be loaded.
+                // its disk hangs. A topic that is being restored or mirrored has transactions that
+                // no coordinator owns, but their markers are still to come.
                 if (!has_lost_state && role.unclean_elections.is_empty())
+                    || role.is_mirrored()
                     || partition.dir().watch.is_hanging()
                     || (markers.leaders.image)().is_being_restored(&partition.name.topic)
                 {

@@ -62,6 +62,7 @@ impl ReplicaManager {
         self.start_retention(tasks);
         self.start_producer_expiry(tasks);
         self.start_late_transaction_check(tasks);
+        self.start_shortening_diverged_leaders(tasks);
         self.start_log_cleaner(tasks);
         self.start_write_behind(tasks);
         self.start_move_workers(tasks);

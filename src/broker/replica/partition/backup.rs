@@ -8,7 +8,6 @@ use bytes::Bytes;
 use super::Partition;
 use super::isr::LeaderAndIsr;
 use crate::fault::PartitionFault;
-use barnabas_log::copied_batches::FollowerAppendError;
 use barnabas_log::remote_part::History;
 use barnabas_os::clock;
 
@@ -57,20 +56,7 @@ impl Partition {
         if batches.is_empty() {
             return Ok(());
         }
-        let appended = self.write_locked(|mut log| {
-            role.map_or(Ok(()), |it| self.check_append(&log, it))?;
-            log.append_as_follower(batches, clock::wall_ms())
-                .map_err(|error| match error {
-                    FollowerAppendError::Fault(fault) => self.write_failed(fault),
-                    FollowerAppendError::UnexpectedOffset { .. }
-                    | FollowerAppendError::Corrupt(_) => PartitionFault::OffsetOutOfRange,
-                })
-        })??;
-        self.schedule_producer_expiry();
-        if role.is_some() {
-            self.after_appends(&appended);
-        }
-        Ok(())
+        self.append_copies(role, |_| Ok(batches.clone()))
     }
 
     /// Makes the loaded records durable. They count as committed, since every replica gets them.

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::isr::IsrLimits;
+use super::mirror::MirrorConfig;
 use crate::quota::lists::ThrottledReplicas;
 use barnabas_base::logging::warn;
 use barnabas_config::options::EffectiveOptions;
@@ -123,6 +124,7 @@ fn topic_compression(topic: &TopicConfig) -> Option<Compression> {
 pub(crate) struct PartitionConfig {
     pub(crate) log: Arc<LogConfig>,
     pub(crate) isr_limits: IsrLimits,
+    pub(super) mirror: Option<Arc<MirrorConfig>>,
     pub(super) throttled_leaders: ThrottledReplicas,
     pub(super) throttled_followers: ThrottledReplicas,
 }
@@ -201,6 +203,7 @@ pub(crate) fn partition_config(
     {
         Arc::make_mut(&mut config.log).flush_messages = 1;
     }
+    config.mirror = MirrorConfig::of(image, topic);
     if let Some(restore) = image.restore() {
         let log = Arc::make_mut(&mut config.log);
         log.retention_resumes_ms = restore.retention_resumes_ms(log.retention_ms);
@@ -249,6 +252,7 @@ fn read_partition_config(
             lag_max: duration_from_ms(current.config.replica_lag_time_max_ms),
             keeps_deletions: topic.flush_messages == 1,
         },
+        mirror: None,
         throttled_leaders: ThrottledReplicas::parse(&topic.leader_replication_throttled_replicas),
         throttled_followers: ThrottledReplicas::parse(
             &topic.follower_replication_throttled_replicas,

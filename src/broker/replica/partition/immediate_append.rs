@@ -35,7 +35,7 @@ impl Partition {
         acks: i16,
     ) -> Option<ImmediateAppends> {
         let role = self.check_leader(-1).ok()?;
-        if acks == -1 && !role.has_min_isr() {
+        if role.is_mirrored() || (acks == -1 && !role.has_min_isr()) {
             return None;
         }
 

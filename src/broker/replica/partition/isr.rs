@@ -1,7 +1,10 @@
 //! The leader and the in-sync replicas (ISR) of a partition, as the controller has decided them.
 
+use std::sync::Arc;
 use std::time::Duration;
 
+use super::config::PartitionConfig;
+use super::mirror::MirrorConfig;
 use barnabas_base::{LeaderEpoch, NodeId, PartitionEpoch};
 use barnabas_metadata::image::topics;
 use barnabas_metadata::record::{NO_LEADER, UncleanElection};
@@ -16,6 +19,8 @@ pub struct LeaderAndIsr {
     pub isr: Vec<NodeId>,
     pub(crate) limits: IsrLimits,
     pub unclean_elections: Box<[UncleanElection]>,
+    /// The link of a topic that is or was mirrored. It changes only with the leader epoch.
+    pub(crate) mirror: Option<Arc<MirrorConfig>>,
 }
 
 /// The options that concern the ISR.
@@ -31,14 +36,18 @@ pub(crate) struct IsrLimits {
 }
 
 impl LeaderAndIsr {
-    pub(crate) fn from_registration(registration: &topics::Partition, limits: IsrLimits) -> Self {
+    pub(crate) fn from_registration(
+        registration: &topics::Partition,
+        config: &PartitionConfig,
+    ) -> Self {
         Self {
             leader: registration.leader,
             leader_epoch: registration.leader_epoch,
             partition_epoch: registration.partition_epoch,
             replicas: registration.replicas.clone(),
             isr: registration.isr.clone(),
-            limits,
+            limits: config.isr_limits,
+            mirror: config.mirror.clone(),
             unclean_elections: registration.unclean_elections.clone(),
         }
     }
@@ -53,6 +62,7 @@ impl LeaderAndIsr {
             isr: Vec::new(),
             limits: IsrLimits::default(),
             unclean_elections: Box::default(),
+            mirror: None,
         }
     }
 

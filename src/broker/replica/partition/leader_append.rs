@@ -13,6 +13,7 @@ use crate::fault::PartitionFault;
 use barnabas_base::LeaderEpoch;
 use barnabas_base::invariant::Invariant;
 use barnabas_log::config::LogConfig;
+use barnabas_log::copied_batches::FollowerAppendError;
 use barnabas_log::flush_state::FlushDeadline;
 use barnabas_log::log::{AppendContext, AppendError, Log, LogAppendInfo};
 use barnabas_log::producers::{AppendOrigin, TransactionVerification};
@@ -124,6 +125,9 @@ impl Partition {
         requires_min_isr: bool,
         meter: Option<Arc<dyn TimeMeter>>,
     ) -> Result<LogAppendInfo, LeaderAppendError> {
+        if role.is_mirrored() && !self.mirror_admits(&role, origin) {
+            return Err(PartitionFault::Mirrored.into());
+        }
         if requires_min_isr && !role.has_min_isr() {
             return Err(PartitionFault::NotEnoughReplicas.into());
         }
@@ -290,6 +294,32 @@ impl Partition {
         }
         self.after_appends(&appended);
         self.append_result(appended, role)
+    }
+
+    /// Appends batches of another log with their offsets: as the leader with `role`, or else before
+    /// any election. `select` chooses them while the log is locked. Blocks on disk I/O.
+    pub(super) fn append_copies<E: From<PartitionFault>>(
+        &self,
+        role: Option<&LeaderAndIsr>,
+        select: impl FnOnce(&Log) -> Result<Bytes, E>,
+    ) -> Result<(), E> {
+        let failed = |error| match error {
+            FollowerAppendError::Fault(fault) => self.write_failed(fault),
+            FollowerAppendError::UnexpectedOffset { .. } | FollowerAppendError::Corrupt(_) => {
+                PartitionFault::OffsetOutOfRange
+            }
+        };
+        let appended = self.write_locked(|mut log| {
+            role.map_or(Ok(()), |it| self.check_append(&log, it))?;
+            let batches = select(&log)?;
+            let appended = log.append_as_follower(&batches, clock::wall_ms());
+            appended.map_err(|error| E::from(failed(error)))
+        })??;
+        self.schedule_producer_expiry();
+        if role.is_some() {
+            self.after_appends(&appended);
+        }
+        Ok(())
     }
 
     /// Converts the result of the log to that for the producer, and reports a failed write.

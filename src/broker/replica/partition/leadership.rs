@@ -522,6 +522,10 @@ impl Leadership {
 
     /// Handles a truncation, after which the log may also start at another offset.
     pub(crate) fn truncated(&mut self, local_start: i64, end: LogEnd) -> Effects {
+        if let Role::Leading(leading) = &mut self.role {
+            // Only a leader that is held gets here, so no follower has fetched in this epoch.
+            leading.epoch_start_offset = leading.epoch_start_offset.min(end.offset);
+        }
         // The log may have been cut below the high watermark, or started again above it. Everything
         // below the first local record was committed, because only committed records are deleted.
         self.set_high_watermark(self.high_watermark.max(local_start).min(end.offset))

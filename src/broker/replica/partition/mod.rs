@@ -26,6 +26,7 @@
 //! - `remote_reads`: reads the records that are only in remote storage.
 //! - `tiering`: the changes that tiered storage makes to the log.
 //! - `backup`: what the backup and a restore need.
+//! - `mirror`: takes the batches of another cluster, and refuses producers.
 //! - `compaction_lock`: keeps compaction and truncation apart.
 //! - `replica_move`: the state of a move to another log directory.
 
@@ -44,6 +45,7 @@ mod leader_append;
 pub mod leader_contact;
 pub(super) mod leadership;
 mod local_reads;
+mod mirror;
 pub mod parked_fetch;
 #[expect(
     clippy::module_inception,
@@ -67,5 +69,6 @@ mod leadership_test;
 
 pub(super) use self::leader_append::INLINE_BYTES;
 pub use self::leader_append::LeaderAppendError;
+pub use self::mirror::MirrorFault;
 pub use self::partition::{FetchIsolation, LogOffsetSnapshot, Partition};
 pub(crate) use self::partition::{Removal, SavedTail};

@@ -13,7 +13,9 @@ use bytes::Bytes;
 
 use super::fetch_state::Truncation;
 use crate::fault::{FollowerFault, PartitionFault};
+use crate::leader_ends::LeaderEnd;
 use crate::manager::ReplicaManager;
+use crate::partition::isr::LeaderAndIsr;
 use crate::partition::{LeaderAppendError, Partition};
 use barnabas_base::LeaderEpoch;
 use barnabas_log::producers::{AppendOrigin, TransactionVerification};
@@ -34,6 +36,8 @@ pub(crate) struct Hold {
     epoch: AtomicI32,
     /// Whether the only reason is a rebuild of the quorum.
     is_for_rebuild: AtomicBool,
+    /// The last epoch that was held for `diverged_leaders.rs`, and not for tiered storage.
+    diverged_epoch: AtomicI32,
 }
 
 impl Default for Hold {
@@ -41,6 +45,7 @@ impl Default for Hold {
         Self {
             epoch: AtomicI32::new(NOT_HELD),
             is_for_rebuild: AtomicBool::new(false),
+            diverged_epoch: AtomicI32::new(NOT_HELD),
         }
     }
 }
@@ -88,6 +93,26 @@ impl Partition {
         is_held
     }
 
+    /// Holds a leader that is about to begin its epoch with records beyond the fork of a mirror. The
+    /// caller queues it once it has its role.
+    pub(crate) fn hold_if_diverged(&self, next: &LeaderAndIsr) -> bool {
+        let is_held = next.leader == self.local_node
+            && next.leader_epoch > self.leader_and_isr().leader_epoch
+            && self.has_diverged(next);
+        if is_held {
+            let epoch = next.leader_epoch.0;
+            self.hold.diverged_epoch.store(epoch, Ordering::SeqCst);
+            self.hold.epoch.store(epoch, Ordering::SeqCst);
+        }
+        is_held
+    }
+
+    /// The current epoch, if `hold_if_diverged` has held it.
+    pub(super) fn diverged_epoch(&self) -> Option<LeaderEpoch> {
+        let diverged = LeaderEpoch(self.hold.diverged_epoch.load(Ordering::SeqCst));
+        self.held_epoch().filter(|it| *it == diverged)
+    }
+
     /// Whether the log may have got nothing but transaction markers since the quorum was rebuilt,
     /// as a restore does. An earlier leader may then have continued its log behind the segments in
     /// remote storage, and failed before this replica has followed it.
@@ -131,6 +156,8 @@ impl Partition {
         let appended =
             self.append_as_leader(role, marker, AppendOrigin::Coordinator, proof, false, None);
         match appended.await {
+            // The source of the mirror has the marker.
+            Err(LeaderAppendError::Unavailable(PartitionFault::Mirrored)) => Ok(()),
             Err(LeaderAppendError::Unavailable(fault)) => Err(fault),
             // The producer has a later epoch, so it has ended the transaction itself.
             Ok(_) | Err(LeaderAppendError::Rejected(_)) => Ok(()),
@@ -176,6 +203,18 @@ impl ReplicaManager {
         (leader_epoch, log_end_offset): (LeaderEpoch, i64),
         history: History,
     ) -> Result<(), PartitionFault> {
+        let truncation = Truncation::BehindRemotePart(Arc::new(history));
+        self.truncate_held_log(partition, (leader_epoch, log_end_offset), truncation)
+            .await
+    }
+
+    /// Truncates the log of a held leader, which ends at `log_end_offset`.
+    pub(super) async fn truncate_held_log(
+        self: &Arc<Self>,
+        partition: &Arc<Partition>,
+        (leader_epoch, log_end_offset): (LeaderEpoch, i64),
+        truncation: Truncation,
+    ) -> Result<(), PartitionFault> {
         let position = FollowerPosition {
             leader_epoch,
             log_start_offset: partition.reader().log_start_offset(),
@@ -185,7 +224,7 @@ impl ReplicaManager {
         };
         let this = self.clone();
         let held = partition.clone();
-        let replace = move || this.replace_held_log(&held, &position, history);
+        let replace = move || this.replace_held_log(&held, &position, &truncation);
         partition.run_blocking_write(replace).await?
     }
 
@@ -195,12 +234,10 @@ impl ReplicaManager {
         &self,
         held: &Partition,
         position: &FollowerPosition,
-        history: History,
+        truncation: &Truncation,
     ) -> Result<(), PartitionFault> {
         let epoch = position.leader_epoch;
-        let end = history.end_offset;
-        let truncation = Truncation::BehindRemotePart(Arc::new(history));
-        match self.truncate(held, position, &truncation) {
+        match self.truncate(held, position, truncation) {
             Ok(()) => {}
             Err(FollowerFault::Partition(fault)) => return Err(fault),
             Err(_) => return Err(PartitionFault::NotLeader),
@@ -208,8 +245,14 @@ impl ReplicaManager {
         held.write_locked(|mut log| {
             // On a full disk, the log is empty at its start, and the next attempt goes on from
             // there.
-            if held.held_epoch() != Some(epoch) || log.log_end_offset() < end {
+            let end = log.log_end_offset();
+            let is_short =
+                matches!(truncation, Truncation::BehindRemotePart(it) if end < it.end_offset);
+            if held.held_epoch() != Some(epoch) || is_short {
                 return Err(PartitionFault::NotLeader);
+            }
+            if end < position.log_end_offset {
+                held.store_leader_end(LeaderEnd::of_leader(epoch, end));
             }
             let started = log.start_leader_epoch(epoch, end);
             started.map_err(|fault| held.write_failed(fault))

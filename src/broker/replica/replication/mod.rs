@@ -12,6 +12,7 @@
 //! - `worker_time`: limits how long those appends keep a worker.
 //! - `truncation`: truncates the log of a follower.
 //! - `held_leaders`: holds back a leader that may lack records which are in remote storage.
+//! - `diverged_leaders`: shortens a leader whose topic becomes the copy of its former copy.
 //! - `missed_markers`: finds transactions whose marker was compacted away before a follower had it.
 //! - `alter_isr`: sends changes of the ISR to the controller.
 //! - `stats`: the values of metrics.
@@ -19,6 +20,7 @@
 mod alter_isr;
 mod assignment;
 mod config;
+mod diverged_leaders;
 mod fetch_state;
 mod fetcher;
 mod follower_append;

@@ -34,6 +34,7 @@ use self::features::Features;
 use self::quotas::Quotas;
 use self::security::{Scram, Tokens};
 use self::topics::Topics;
+use crate::mirrors;
 use crate::record::{ProducerIdsRecord, Record};
 use crate::version::MetadataVersion;
 use barnabas_base::{NodeId, ProducerId, TopicId};
@@ -161,6 +162,9 @@ impl MetadataImage {
             Record::RemoveTopic(body) => {
                 let name = self.topics.remove_topic(body.topic_id)?;
                 self.configs.remove_topic_options(&name);
+                for removal in mirrors::removals(&self.configs, body.topic_id) {
+                    self.configs.set_option(&removal)?;
+                }
                 changes.add_removed_topic(body.topic_id, name);
             }
             Record::ClearElr(body) => self.topics.clear_elr(&body.topic_name, changes),
@@ -194,6 +198,7 @@ impl MetadataImage {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::mirrors;
     use crate::record::{
         AbortTransactionRecord, BeginTransactionRecord, EndTransactionRecord, FeatureLevelRecord,
     };

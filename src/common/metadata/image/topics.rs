@@ -14,7 +14,7 @@ use barnabas_base::{DirectoryId, LeaderEpoch, NodeId, PartitionEpoch, SharedMap,
 use super::error::ReplayError;
 
 /// The number of unclean elections that a partition keeps in its metadata.
-const UNCLEAN_ELECTIONS_MAX: usize = 8;
+pub const UNCLEAN_ELECTIONS_MAX: usize = 8;
 
 /// All topics, by id and by name.
 #[derive(Clone, Debug, Default, PartialEq)]

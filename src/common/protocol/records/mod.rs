@@ -12,6 +12,7 @@
 //! - [`legacy`]: batches in formats 0 and 1
 //! - [`any_batch`]: batches in any format
 //! - [`control`]: control records: transaction markers, leader changes, voters and snapshot headers
+//! - [`copies`]: batches that move to another log with their offsets
 //!
 //! These functions do no I/O and validate every length in their input.
 
@@ -21,6 +22,7 @@ pub mod build;
 pub mod checksum;
 pub mod compress;
 pub mod control;
+pub mod copies;
 pub mod legacy;
 mod lz4_high;
 mod lz4_reader;

@@ -7,9 +7,11 @@
 //! - `replica_changes`: brokers report ISR changes and the directories of their replicas.
 //! - `registry`: brokers pass on requests to the schema registry.
 //! - `backup`: the steps of the backup, and the records of a restored topic.
+//! - `mirror`: the links, records, offsets and reports of mirrored topics.
 //! - `versions`: ApiVersions.
 
 pub(crate) mod backup;
+pub(crate) mod mirror;
 pub(crate) mod quorum;
 pub(crate) mod registration;
 pub(crate) mod registry;

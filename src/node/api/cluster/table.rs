@@ -7,13 +7,14 @@ use kafka_protocol::messages::{
     UpdateFeaturesRequest,
 };
 
-use super::{backup, quorum, registration, registry, replica_changes, versions, voters};
+use super::{backup, mirror, quorum, registration, registry, replica_changes, versions, voters};
 use barnabas_api_common::apis;
 use barnabas_api_common::refusals;
 use barnabas_api_common::text::error_message;
 use barnabas_protocol::messages::broker_heartbeat::BrokerHeartbeatRequest;
 use barnabas_protocol::private_apis::{
-    BackupMessageRequest, RegistryMessageRequest, RestoreRecordsRequest,
+    AlterMirrorsRequest, BackupMessageRequest, DescribeMirrorsRequest, MirrorOffsetsRequest,
+    MirrorRecordsRequest, RegistryMessageRequest, ReportMirrorsRequest, RestoreRecordsRequest,
 };
 
 /// The subject of these APIs; see [`barnabas_api_common::serve::Refuse`].
@@ -37,6 +38,11 @@ apis! {
     RegistryMessageRequest        16963 [0..=0]  Broker; registry::registry_message;
     BackupMessageRequest          16965 [0..=0]  Broker; backup::backup_message;
     RestoreRecordsRequest         16966 [0..=0]  Broker; backup::restore_records;
+    AlterMirrorsRequest           16967 [0..=0]  Forwarded; mirror::alter;
+    DescribeMirrorsRequest        16968 [0..=0]  Broker; mirror::describe;
+    MirrorRecordsRequest          16969 [0..=0]  Broker; mirror::records;
+    MirrorOffsetsRequest          16970 [0..=0]  Broker; mirror::offsets;
+    ReportMirrorsRequest          16971 [0..=0]  Broker; mirror::report;
 }
 
 refusals! {

@@ -53,6 +53,7 @@ use super::state::cleared::ClearedRecords;
 use super::state::client_metrics::ClientMetrics;
 use super::state::creation_failures::CreationFailures;
 use super::state::fetch_session::FetchSessionCache;
+use super::state::mirror_reports::MirrorReports;
 use super::state::producer_ids::ProducerIdPool;
 use super::state::reachability::{self, ReachabilityHints, ip_to_string};
 use super::state::streams_topics::StreamsTopics;
@@ -131,6 +132,7 @@ pub struct BrokerServices {
     pub lag: LagLookup,
     pub lost_tails: LostTails,
     pub misses: Arc<Misses>,
+    pub mirror_reports: MirrorReports,
     /// `None` unless this broker takes part in a backup.
     pub backup: Option<Arc<Backup>>,
     pub registry: Arc<Registry>,

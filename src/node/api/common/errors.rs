@@ -18,6 +18,8 @@ pub fn partition_error(fault: PartitionFault) -> ErrorCode {
         PartitionFault::NotEnoughReplicas => ErrorCode::NotEnoughReplicas,
         PartitionFault::NotEnoughReplicasAfterAppend => ErrorCode::NotEnoughReplicasAfterAppend,
         PartitionFault::CommitTimedOut => ErrorCode::RequestTimedOut,
+        // Clients do not repeat a batch after this error, and Java's shows its message.
+        PartitionFault::Mirrored => ErrorCode::PolicyViolation,
         PartitionFault::OffsetOutOfRange => ErrorCode::OffsetOutOfRange,
         PartitionFault::Read(fault) => unreadable_log(&fault),
         PartitionFault::Offline | PartitionFault::Write(_) => ErrorCode::KafkaStorageError,

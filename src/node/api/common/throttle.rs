@@ -45,6 +45,7 @@ use barnabas_protocol::messages::broker_heartbeat::BrokerHeartbeatResponse;
 use barnabas_protocol::messages::share_acknowledge::ShareAcknowledgeResponse;
 use barnabas_protocol::messages::streams_describe::StreamsGroupDescribeResponse;
 use barnabas_protocol::messages::streams_heartbeat::StreamsGroupHeartbeatResponse;
+use barnabas_protocol::private_apis::MirrorRecordsRequest;
 use barnabas_protocol::private_apis::PrivateResponse;
 use barnabas_protocol::produce::ProduceResponseFrame;
 use barnabas_protocol::share_fetch_frame::ShareFetchFrame;
@@ -217,7 +218,7 @@ impl ClientThrottle {
     pub(crate) fn request_executed(&self, summary: &RequestSummary) {
         let mut progress = self.progress.lock();
         self.count_time(&mut progress, summary);
-        if summary.api_key == ProduceRequest::KEY {
+        if [ProduceRequest::KEY, MirrorRecordsRequest::KEY].contains(&summary.api_key) {
             progress.produce_delay = self.quotas.record_produced(clock::now(), summary.bytes_in);
             self.pause(throttle_time_ms(progress.produce_delay));
         }

@@ -91,6 +91,10 @@ impl From<ErrorCode> for PartitionFailure {
 
 impl From<PartitionFault> for PartitionFailure {
     fn from(fault: PartitionFault) -> Self {
+        if matches!(fault, PartitionFault::Mirrored) {
+            let message = fault.to_string();
+            return Refusal::new(partition_error(fault), message).into();
+        }
         partition_error(fault).into()
     }
 }

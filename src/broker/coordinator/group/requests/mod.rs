@@ -37,8 +37,8 @@ pub use self::consumer::{
 pub(crate) use self::consumer::{StoreResolvedRegexes, UnresolvedPatterns};
 pub use self::offsets::{
     CommitOffsets, CommittedPartition, CommittedTopic, DeleteOffsets, ExpireOffsets, FetchOffsets,
-    FetchedOffset, FetchedTopic, RaiseOffsets, RequestedTopic, RestoreOffsets, RestoreShareOffsets,
-    RestoredOffset,
+    FetchedOffset, FetchedTopic, MirrorOffsets, RaiseOffsets, RequestedTopic, RestoreOffsets,
+    RestoreShareOffsets, RestoredOffset,
 };
 pub(crate) use self::offsets::{
     DeleteTopicOffsets, EndOffsetTransaction, FindStarts, Loss, PeekOffsets, PerPartition,
@@ -77,6 +77,7 @@ define_requests! {
     DeleteTopicOffsets -> ();
     ExpireOffsets -> ();
     RaiseOffsets -> ();
+    MirrorOffsets -> Result<(), Refusal>;
     RestoreOffsets -> Result<(), Refusal>;
     RestoreShareOffsets -> Result<PartitionFailures, Refusal>;
     FindStarts -> Vec<bool>;

@@ -6,6 +6,7 @@ use crate::entry::Producer;
 use barnabas_base::{FastMap, LeaderEpoch, TopicId, TopicPartition};
 use barnabas_metadata::record::UncleanElection;
 use barnabas_protocol::error::ErrorCode;
+use barnabas_protocol::mirror::GroupOffsets;
 use barnabas_protocol::unread::{Gap, OffsetHistory};
 
 /// One result for each partition of each topic, in the order of the request.
@@ -169,6 +170,10 @@ pub struct DeleteOffsets {
 pub struct DeleteTopicOffsets {
     pub(crate) topics: Vec<(Arc<str>, TopicId)>,
 }
+
+/// Sets the offsets of a group without members for a mirrored topic.
+#[derive(Clone, Debug)]
+pub struct MirrorOffsets(pub GroupOffsets);
 
 /// Sets the offsets of a group, with or without members, for a topic that is being restored from
 /// the backup.

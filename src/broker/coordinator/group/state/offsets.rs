@@ -27,7 +27,7 @@ pub(crate) struct StoredOffset {
     pub(crate) leader_epoch: LeaderEpoch,
     /// The leader epoch of the partition at the time of the commit, whereas `leader_epoch` is the
     /// one that the client has sent.
-    current_leader_epoch: LeaderEpoch,
+    pub(crate) current_leader_epoch: LeaderEpoch,
     pub(crate) commit_timestamp: i64,
     pub(crate) topic_id: TopicId,
     rare: Option<Box<RareFields>>,

@@ -7,6 +7,7 @@
 //! - `cleared`: the records that a reset of `barnabas dev` has deleted.
 //! - `creation_failures`: logs why a missing topic cannot be created.
 //! - `streams_topics`: the internal topics of streams groups that are being created.
+//! - `mirror_reports`: how far mirrored topics are behind their sources.
 //! - `budgets`: the memory and the threads that requests share.
 //! - `growth`: who has stored how much since memory became scarce.
 //! - `client_metrics`: the metrics that clients push.
@@ -18,6 +19,7 @@ pub mod client_metrics;
 pub(crate) mod creation_failures;
 pub mod fetch_session;
 pub(crate) mod growth;
+pub mod mirror_reports;
 pub(crate) mod producer_ids;
 pub mod reachability;
 pub(crate) mod streams_topics;

@@ -1,0 +1,255 @@
+//! The leader of a mirrored partition: it takes the batches of another cluster with their offsets,
+//! and nothing else. `docs/internals/mirror.md` has the reasons.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use bytes::Bytes;
+
+use super::Partition;
+use super::isr::LeaderAndIsr;
+use crate::fault::PartitionFault;
+use crate::traffic::Traffic;
+use barnabas_base::logging::warn;
+use barnabas_base::{LeaderEpoch, TopicId};
+use barnabas_log::log::Log;
+use barnabas_log::producers::AppendOrigin;
+use barnabas_log::read::{LookupResult, ReadRange};
+use barnabas_metadata::image::MetadataImage;
+use barnabas_os::clock;
+use barnabas_protocol::mirror::{Append, Fingerprint, Link, LinkState, Position};
+use barnabas_protocol::records::any_batch::AnyBatches;
+use barnabas_protocol::records::copies::{self, ProducerMap};
+
+const LOGGER: &str = "barnabas::replica::partition::mirror";
+
+/// The link of a topic with the forks of its partitions.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) struct MirrorConfig {
+    link: Link,
+    forks: BTreeMap<i32, i64>,
+}
+
+/// Why a leader has not taken the batches of a mirror.
+#[derive(Debug, thiserror::Error)]
+pub enum MirrorFault {
+    #[error("the topic is not mirrored in this way any more, or not yet")]
+    OtherLink,
+    #[error("the partition has records of its own")]
+    OwnRecords,
+    #[error("a batch is corrupt")]
+    Corrupt,
+    #[error("a batch overlaps the end of the copy at offset {0}")]
+    Overlap(i64),
+    #[error(transparent)]
+    Partition(#[from] PartitionFault),
+}
+
+impl MirrorConfig {
+    pub(super) fn of(image: &MetadataImage, topic: &str) -> Option<Arc<Self>> {
+        let id = image.topics.topic_id(topic)?;
+        let link = image.mirror_link(id)?;
+        let forks = image.mirror_forks(id);
+        Some(Arc::new(Self { link, forks }))
+    }
+
+    fn producer_map(&self, topic: TopicId) -> ProducerMap {
+        ProducerMap::between(self.link.source.topic_id, topic, self.link.is_return())
+    }
+}
+
+impl LeaderAndIsr {
+    /// Whether the partition is closed to producers, since it is the copy of another one.
+    pub fn is_mirrored(&self) -> bool {
+        let mirror = self.mirror.as_ref();
+        mirror.is_some_and(|it| it.link.state != LinkState::Promoted)
+    }
+}
+
+impl Partition {
+    /// Whether a mirrored partition takes a batch of this cluster. Even the marker of a coordinator
+    /// would take the offset of a record that is still to be copied. It is needed only if a producer
+    /// was quicker than the link: the mirror then copies nothing, and the transaction must end.
+    pub(super) fn mirror_admits(&self, role: &LeaderAndIsr, origin: AppendOrigin) -> bool {
+        let mirror = role.mirror.as_deref();
+        origin == AppendOrigin::Coordinator
+            && mirror.is_some_and(|it| self.has_own_records(&it.link))
+    }
+
+    /// Whether a producer has written to the partition before its first link.
+    fn has_own_records(&self, link: &Link) -> bool {
+        let log = self.reader();
+        !link.is_return()
+            && self.name.partition < link.first_partitions
+            && self.has_records_before(link.first_epoch, log.log_start_offset())
+    }
+
+    /// Whether the log has records at or after `offset` that were written before `epoch`.
+    fn has_records_before(&self, epoch: LeaderEpoch, offset: i64) -> bool {
+        let log = self.reader();
+        let first = offset.max(log.log_start_offset());
+        first < log.log_end_offset() && log.epoch_at(first).is_some_and(|it| it < epoch)
+    }
+
+    /// The first offset that this partition has given up to become the copy of its former copy.
+    pub(crate) fn fork(&self, role: &LeaderAndIsr) -> Option<i64> {
+        let mirror = role.mirror.as_deref()?;
+        mirror.forks.get(&self.name.partition).copied()
+    }
+
+    /// Whether the log still goes beyond its fork as it did before the link.
+    pub(crate) fn has_diverged(&self, role: &LeaderAndIsr) -> bool {
+        let Some((mirror, fork)) = role.mirror.as_deref().zip(self.fork(role)) else {
+            return false;
+        };
+        let first_epoch = mirror.link.first_epoch;
+        let log = self.reader();
+        // If retention has emptied the log, no record is left to show its epoch. But a mirror moves
+        // the end only by an append, which would have brought a later epoch.
+        let is_old_end =
+            fork < log.log_end_offset() && log.latest_epoch().is_none_or(|it| it < first_epoch);
+        is_old_end || self.has_records_before(first_epoch, fork)
+    }
+
+    /// Carries out an append of a mirror. Returns the leader epoch in which it did.
+    pub async fn append_mirrored(
+        self: &Arc<Self>,
+        append: &Append,
+        batches: Bytes,
+    ) -> Result<LeaderEpoch, MirrorFault> {
+        let role = self.check_leader(-1)?;
+        let is_wanted = |it: &Arc<MirrorConfig>| {
+            it.link.generation == append.generation && it.link.state == append.state
+        };
+        let mirror = role.mirror.clone().filter(is_wanted);
+        let mirror = mirror.filter(|_| role.is_mirrored());
+        let mirror = mirror.ok_or(MirrorFault::OtherLink)?;
+        let epoch = role.leader_epoch;
+        let is_stopped = append.state == LinkState::Stopped;
+        if self.has_own_records(&mirror.link) {
+            // A promotion is the way to give such a topic back to its producers.
+            return is_stopped.then_some(epoch).ok_or(MirrorFault::OwnRecords);
+        }
+        let has_work = if is_stopped {
+            append.aborts_transactions && self.reader().first_open_txn_offset().is_some()
+        } else {
+            !batches.is_empty() || append.log_start > self.reader().log_end_offset()
+        };
+        if !has_work {
+            return Ok(epoch);
+        }
+        if !role.has_min_isr() {
+            return Err(PartitionFault::NotEnoughReplicas.into());
+        }
+        let this = self.clone();
+        let append = append.clone();
+        let write = move || {
+            if is_stopped {
+                return this.append_copies(Some(&role), |log| {
+                    let free = log.log_end_offset()..i64::MAX;
+                    Ok(log.abort_markers(free, epoch, clock::wall_ms()).into())
+                });
+            }
+            let producers = mirror.producer_map(this.topic_id);
+            let adopted = copies::adopt(&batches, epoch, |id| producers.map(id));
+            let adopted = adopted.ok_or(MirrorFault::Corrupt)?.into();
+            this.append_copies(Some(&role), |log| {
+                this.continuation(log, &append, adopted, epoch)
+            })
+        };
+        self.run_blocking_write(write).await??;
+        self.watch_open_transaction();
+        Ok(epoch)
+    }
+
+    /// The batches that continue the locked log: those that it lacks, after what bridges a gap.
+    fn continuation(
+        &self,
+        log: &Log,
+        append: &Append,
+        batches: Bytes,
+        epoch: LeaderEpoch,
+    ) -> Result<Bytes, MirrorFault> {
+        let end = log.log_end_offset();
+        if end < append.after {
+            // An earlier leader had more. The sender sees that in the response.
+            return Ok(Bytes::new());
+        }
+        let new = batches.slice(copies::bytes_below(&batches, end)..);
+        let first = AnyBatches::new(&new).flatten().next();
+        let first_offset = first.map(|it| it.header(end).base_offset);
+        if first_offset.is_some_and(|it| it < end) {
+            return Err(MirrorFault::Overlap(end));
+        }
+        self.count_copies(&new);
+        if !(end + 1..copies::OFFSET_MAX).contains(&append.log_start) {
+            return Ok(new);
+        }
+        if end > 0 {
+            warn!(partition = %self.name, from = end, to = append.log_start, "the source of a mirror has deleted records before they were copied");
+        }
+
+        // The markers of the open transactions may be among the deleted records. All their records
+        // in this log are about to be deleted too, so it does no harm to abort them.
+        let resumption = first_offset.unwrap_or(append.log_start);
+        let mut bytes = log.abort_markers(end..resumption, epoch, clock::wall_ms());
+        let markers_end = AnyBatches::new(&bytes).flatten().last();
+        let markers_end = markers_end.map_or(end, |it| it.last_offset() + 1);
+        if first_offset.is_none() && markers_end < resumption {
+            bytes.extend(copies::empty_batch(resumption - 1, epoch));
+        }
+        bytes.extend_from_slice(&new);
+        Ok(bytes.into())
+    }
+
+    fn count_copies(&self, batches: &[u8]) {
+        self.traffic.add(Traffic::BytesIn, batches.len() as u64);
+        for batch in AnyBatches::new(batches).flatten() {
+            let header = batch.header(batch.last_offset());
+            if !header.is_control() {
+                let records = header.records_count.max(0).unsigned_abs();
+                self.traffic.add(Traffic::BatchesIn, 1);
+                self.traffic.add(Traffic::RecordsIn, records.into());
+            }
+        }
+    }
+
+    /// Where the log of this leader is, for a mirror that continues it.
+    pub async fn mirror_position(
+        self: &Arc<Self>,
+        epoch: LeaderEpoch,
+        with_last_record: bool,
+    ) -> Result<Position, PartitionFault> {
+        let offsets = self.offsets();
+        let mut position = Position {
+            log_start: offsets.log_start_offset,
+            high_watermark: offsets.high_watermark,
+            log_end: offsets.log_end_offset,
+            ..Position::default()
+        };
+        if with_last_record && position.log_end > self.reader().local_start().0 {
+            let this = self.clone();
+            let end = position.log_end;
+            let read = self.dir().watch.read(move || this.last_record(end)).await?;
+            position.last_record = read?.unwrap_or_default();
+        }
+        if with_last_record && self.reader().first_open_txn_offset().is_some() {
+            let open = self.with_log_async(|log| log.open_transactions_below(i64::MAX).len());
+            position.open_transactions = open.await?.try_into().unwrap_or(i32::MAX);
+        }
+        // A follower may have truncated the log meanwhile.
+        self.check_leader(epoch.0)?;
+        Ok(position)
+    }
+
+    /// The last record of the batch that ends at `end`, if there is one. Blocks on disk I/O.
+    fn last_record(&self, end: i64) -> Result<Option<Fingerprint>, PartitionFault> {
+        let range = ReadRange::new(end - 1..end, 1);
+        let found = self.reader().locate(&range).map_err(PartitionFault::read)?;
+        let LookupResult::Slice(slice) = found else {
+            return Ok(None);
+        };
+        let bytes = slice.read().map_err(|_| PartitionFault::Offline)?;
+        Ok(copies::fingerprints(&bytes).pop())
+    }
+}

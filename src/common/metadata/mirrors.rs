@@ -1,0 +1,157 @@
+//! The links between mirrored topics and their sources.
+//!
+//! They are stored as topic options of `__cluster_metadata`. No request can change those, since no
+//! topic has that name, so a tool that replaces the options of a topic cannot open it by mistake.
+//! Earlier releases and Apache Kafka ignore them.
+
+use std::collections::BTreeMap;
+use std::ops::Bound;
+
+use crate::image::MetadataImage;
+use crate::image::configs::{Configs, Resource, ResourceType};
+use crate::names::CLUSTER_METADATA_TOPIC;
+use crate::record::{ConfigRecord, Record};
+use barnabas_base::{LeaderEpoch, TopicId};
+use barnabas_protocol::mirror::{Link, LinkState, Source};
+
+/// The name of a link is this and the id of its topic. That of a fork continues with a dot and the
+/// index of its partition.
+const PREFIX: &str = "barnabas.mirror.";
+
+pub fn link_record(topic: TopicId, link: &Link) -> Record {
+    let value = format!(
+        "{} {} {} {} {} {} {} {}",
+        link.state.name(),
+        link.generation,
+        link.began_ms,
+        link.first_epoch.0,
+        link.first_partitions,
+        link.stop_epoch.0,
+        link.source.topic_id,
+        link.source.cluster_id
+    );
+    record(link_name(topic), Some(value)).into()
+}
+
+/// Stores the first offset that a partition gives up when it becomes the copy of its former copy.
+pub fn fork_record(topic: TopicId, partition: i32, fork: i64) -> Record {
+    let name = format!("{}.{partition}", link_name(topic));
+    record(name, Some(fork.to_string())).into()
+}
+
+/// The link that a record stores, with the id of its topic.
+pub fn link_in(record: &ConfigRecord) -> Option<(TopicId, Link)> {
+    let topic = record.name.strip_prefix(PREFIX)?.parse().ok()?;
+    Some((TopicId(topic), parse_link(record.value.as_deref()?)?))
+}
+
+impl MetadataImage {
+    pub fn mirror_link(&self, topic: TopicId) -> Option<Link> {
+        let (_, value) = options_from(&self.configs, link_name(topic)).next()?;
+        parse_link(value)
+    }
+
+    /// All links, in no particular order.
+    pub fn mirror_links(&self) -> impl Iterator<Item = (TopicId, Link)> {
+        let options = options_from(&self.configs, PREFIX.to_owned());
+        options.filter_map(|(id, value)| Some((TopicId(id.parse().ok()?), parse_link(value)?)))
+    }
+
+    /// The forks of a topic by partition; see [`fork_record`].
+    pub fn mirror_forks(&self, topic: TopicId) -> BTreeMap<i32, i64> {
+        let options = options_from(&self.configs, format!("{}.", link_name(topic)));
+        let forks = options.filter_map(|(index, fork)| index.parse().ok().zip(fork.parse().ok()));
+        forks.collect()
+    }
+}
+
+/// The records that remove the link and the forks of a topic.
+pub(crate) fn removals(configs: &Configs, topic: TopicId) -> Vec<ConfigRecord> {
+    let link = link_name(topic);
+    let options = options_from(configs, link.clone());
+    let names = options.map(|(rest, _)| format!("{link}{rest}"));
+    names.map(|name| record(name, None)).collect()
+}
+
+fn link_name(topic: TopicId) -> String {
+    format!("{PREFIX}{topic}")
+}
+
+/// The options whose names begin with `prefix`, with the rest of each name.
+fn options_from(configs: &Configs, prefix: String) -> impl Iterator<Item = (&str, &str)> {
+    let options = configs.options_of(&Resource::topic(CLUSTER_METADATA_TOPIC));
+    let bounds = (Bound::Included(prefix.as_str()), Bound::Unbounded);
+    let following = options.map(|it| it.range::<str, _>(bounds));
+    following
+        .into_iter()
+        .flatten()
+        .map_while(move |(name, value)| Some((name.strip_prefix(&prefix)?, value.as_str())))
+}
+
+fn parse_link(value: &str) -> Option<Link> {
+    let mut fields = value.splitn(8, ' ');
+    let state = fields.next()?;
+    let mut states = [LinkState::Copying, LinkState::Stopped, LinkState::Promoted].into_iter();
+    Some(Link {
+        state: states.find(|it| it.name() == state)?,
+        generation: fields.next()?.parse().ok()?,
+        began_ms: fields.next()?.parse().ok()?,
+        first_epoch: LeaderEpoch(fields.next()?.parse().ok()?),
+        first_partitions: fields.next()?.parse().ok()?,
+        stop_epoch: LeaderEpoch(fields.next()?.parse().ok()?),
+        source: Source {
+            topic_id: TopicId(fields.next()?.parse().ok()?),
+            cluster_id: fields.next()?.to_owned(),
+        },
+    })
+}
+
+fn record(name: String, value: Option<String>) -> ConfigRecord {
+    ConfigRecord {
+        resource_type: ResourceType::Topic.code(),
+        resource_name: CLUSTER_METADATA_TOPIC.to_owned(),
+        name,
+        value,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::record::{RemoveTopicRecord, TopicRecord};
+    use barnabas_base::Uuid;
+
+    #[test]
+    fn a_link_and_its_forks_last_as_long_as_their_topic() {
+        let link = Link {
+            source: Source {
+                cluster_id: "an id with spaces".to_owned(),
+                topic_id: TopicId::ZERO,
+            },
+            state: LinkState::Stopped,
+            generation: 2,
+            began_ms: 3,
+            first_epoch: LeaderEpoch(4),
+            first_partitions: 5,
+            stop_epoch: LeaderEpoch(6),
+        };
+        let [deleted, kept] = [1, 2].map(|it| TopicId(Uuid([it; 16])));
+        let mut image = MetadataImage::default();
+        for (name, topic_id) in [("deleted", deleted), ("kept", kept)] {
+            let name = name.into();
+            image
+                .replay(&TopicRecord { name, topic_id }.into())
+                .unwrap();
+            image.replay(&fork_record(topic_id, 10, 77)).unwrap();
+            image.replay(&link_record(topic_id, &link)).unwrap();
+        }
+        assert_eq!(image.mirror_link(deleted).as_ref(), Some(&link));
+
+        let removal = RemoveTopicRecord { topic_id: deleted };
+        image.replay(&removal.into()).unwrap();
+        assert_eq!(image.mirror_link(deleted), None);
+        assert_eq!(image.mirror_forks(deleted), [].into());
+        assert_eq!(Vec::from_iter(image.mirror_links()), [(kept, link)]);
+        assert_eq!(image.mirror_forks(kept), [(10, 77)].into());
+    }
+}
