@@ -27,6 +27,7 @@ pub mod link;
 pub mod log_dirs;
 pub mod measure;
 pub mod metrics;
+pub mod mirror;
 pub mod page;
 pub mod pauses;
 pub mod permission;

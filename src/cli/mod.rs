@@ -16,7 +16,7 @@ use std::process::ExitCode;
 use clap::{CommandFactory, Parser, Subcommand};
 
 use self::scripts::Script;
-use barnabas_admin_tools::{analyze, apply, balance, capacity, top};
+use barnabas_admin_tools::{analyze, apply, balance, capacity, mirror, top};
 use barnabas_config::markdown::options_as_markdown;
 use barnabas_http::metrics_as_markdown;
 use barnabas_node_tools::{health, kubernetes, setup, start};
@@ -83,6 +83,11 @@ enum Command {
     /// The command prints a plan, and what would be lost. Without --execute it changes nothing. For a
     /// cluster, run it on one controller, while all nodes are stopped and have empty data directories.
     Restore(Box<backup::RestoreArgs>),
+    /// Copy topics from any Kafka into this cluster, with the same offsets, until it is stopped.
+    ///
+    /// It follows new topics and partitions, their options, and the offsets of groups. It changes
+    /// nothing at the source. The copies refuse producers until they are promoted.
+    Mirror(Box<mirror::MirrorArgs>),
     /// Show the busiest partitions and topics, the lag and lost records of groups, and what is out of sync.
     Top(top::TopArgs),
     /// Find the keys behind a hot partition, and the size and compression of producers' batches.
@@ -141,6 +146,14 @@ pub(crate) fn run() -> ExitCode {
         barnabas_logging::initialize_for_tools();
     }
     match cli.command {
+        Some(Command::Mirror(args)) => {
+            if args.is_service() {
+                barnabas_logging::initialize_for_long_tools();
+            } else {
+                barnabas_logging::initialize_for_tools();
+            }
+            mirror::run(&args)
+        }
         Some(Command::Dev(args)) => barnabas_dev::run(*args),
         Some(Command::Setup(args)) => setup::run(&args),
         Some(Command::Kubernetes(command)) => kubernetes::run(&command),

@@ -27,6 +27,7 @@ mod installation;
 #[cfg(feature = "later-tiers")]
 mod kubernetes;
 mod manual;
+mod mirror;
 #[cfg(feature = "later-tiers")]
 mod monitoring;
 mod newer;

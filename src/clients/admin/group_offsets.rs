@@ -29,6 +29,7 @@ use barnabas_protocol::unread::OffsetHistory;
 #[derive(Clone)]
 pub struct CommittedOffset {
     pub next: NextOffset,
+    pub metadata: String,
     pub history: OffsetHistory,
 }
 
@@ -153,7 +154,12 @@ fn committed(group: &OffsetFetchResponseGroup) -> Outcome<Results<CommittedOffse
         for it in &topic.partitions {
             let next = NextOffset::new(it.committed_offset, it.committed_leader_epoch);
             let history = tags::read(&it.unknown_tagged_fields, OFFSET_HISTORY).unwrap_or_default();
-            let offset = next.map(|next| CommittedOffset { next, history });
+            let metadata = it.metadata.as_deref().unwrap_or_default().to_owned();
+            let offset = next.map(|next| CommittedOffset {
+                next,
+                metadata,
+                history,
+            });
             if let Some(result) = outcome(it.error_code, None).map(|()| offset).transpose() {
                 results.insert((topic.name.to_string(), it.partition_index), result);
             }

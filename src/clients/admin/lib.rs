@@ -37,6 +37,7 @@ pub mod group_offsets;
 pub mod groups;
 mod leaders;
 pub mod log_dirs;
+mod mirrors;
 mod outcome;
 mod partitions;
 pub mod planner;

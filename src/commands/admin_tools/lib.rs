@@ -43,6 +43,7 @@ pub mod leader_election;
 mod lists;
 pub mod log_dirs;
 pub mod metadata_quorum;
+pub mod mirror;
 mod moves;
 mod names;
 mod partial;

@@ -112,8 +112,17 @@ pub fn initialize(stream: Stream) -> NodeLog {
 
 /// Starts logging for a command-line tool: warnings on standard error.
 pub fn initialize_for_tools() {
+    initialize_tool_output(LevelFilter::WARN);
+}
+
+/// The same for a tool that runs as a service, and so also logs what it does.
+pub fn initialize_for_long_tools() {
+    initialize_tool_output(LevelFilter::INFO);
+}
+
+fn initialize_tool_output(level: LevelFilter) {
     let _ = tracing_subscriber::registry()
-        .with(LevelFilter::WARN)
+        .with(level)
         .with(ToolOutput::default())
         .try_init();
 }

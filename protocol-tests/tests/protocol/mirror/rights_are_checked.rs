@@ -1,0 +1,95 @@
+//! The rights that the mirror needs on each side.
+
+use protocol_tests::acls::{self, ALLOW_EVERYONE, AUTHORIZER, acl};
+use protocol_tests::mirror::stop;
+use protocol_tests::skip_unless_barnabas;
+use protocol_tests::wire::Connection;
+
+use super::pair::{Pair, commit, wait_for_commit, wait_for_end, write};
+
+const MIRROR: &str = "--source-server SOURCE --topics t";
+
+fn grant(client: &mut Connection, rules: &[&str]) {
+    acls::create(client, rules.iter().map(|it| acl(it)));
+}
+
+/// The client is ANONYMOUS on both sides. A resource with an ACL allows only what its ACLs name.
+#[test]
+fn each_missing_right_is_named_and_the_documented_ones_suffice() {
+    skip_unless_barnabas!();
+    let guarded = [AUTHORIZER, ALLOW_EVERYONE];
+    let pair = Pair::start_with(&guarded, &guarded);
+    let (mut source, mut target) = pair.connect();
+    source.create_topic("t", 1);
+    write(&mut source, "t", "a", 0..3);
+    commit(&mut source, "g", "t", 2);
+    let sites = &pair.sites;
+
+    grant(
+        &mut source,
+        &[
+            "Allow Alter Cluster",
+            "Allow Create Topic t",
+            "Allow Describe Group g",
+        ],
+    );
+    grant(
+        &mut target,
+        &[
+            "Allow Alter Cluster",
+            "Allow Describe Topic t",
+            "Allow Describe Group g",
+        ],
+    );
+    sites.expect(
+        MIRROR,
+        1,
+        &["the topic t: the mirror needs Read on it at the source"],
+    );
+    grant(&mut source, &["Allow Describe Topic t"]);
+    sites.expect(
+        MIRROR,
+        1,
+        &["the topic t: the mirror needs Read on it at the source"],
+    );
+    grant(&mut source, &["Allow Read Topic t"]);
+    sites.expect(MIRROR, 1, &["Read on its group g at the target"]);
+    grant(&mut target, &["Allow Read Group g"]);
+    sites.expect(MIRROR, 1, &["DescribeConfigs on it at the source"]);
+    grant(&mut source, &["Allow DescribeConfigs Topic t"]);
+    sites.expect(
+        MIRROR,
+        1,
+        &[
+            "cannot be created at the target",
+            "TOPIC_AUTHORIZATION_FAILED",
+        ],
+    );
+    grant(&mut target, &["Allow Create Topic t"]);
+    sites.expect(MIRROR, 1, &["this needs ALTER on the topic"]);
+    grant(
+        &mut target,
+        &["Allow Alter Topic t", "Allow DescribeConfigs Topic t"],
+    );
+    sites.expect(MIRROR, 1, &["this needs WRITE on the topic"]);
+    grant(&mut target, &["Allow Write Topic t"]);
+
+    let mirror = sites.start("--topics t");
+    wait_for_end(&mut target, "t", 3);
+    wait_for_commit(&mut target, "g", "t", 2);
+    sites.promote();
+    stop(&mirror);
+
+    let reverse = "reverse --all --source-server SOURCE --execute";
+    sites
+        .reversed()
+        .expect(reverse, 1, &["cannot be read at the source"]);
+    grant(&mut target, &["Allow Read Topic t"]);
+    sites
+        .reversed()
+        .expect(reverse, 1, &["this needs DELETE on the topic"]);
+    grant(&mut source, &["Allow Delete Topic t"]);
+    sites
+        .reversed()
+        .expect(reverse, 0, &["Closed to producers"]);
+}

@@ -1,0 +1,139 @@
+//! `barnabas mirror promote`, as planned and after a disaster.
+
+use protocol_tests::mirror::{stop, wait_for_output};
+use protocol_tests::skip_unless_barnabas;
+use protocol_tests::transactions::{
+    TransactionVersion, TransactionalProducer, read_committed, stable_offset,
+};
+
+use super::pair::{
+    POLICY_VIOLATION, Pair, assert_copied, commit, wait_for_commit, wait_for_end, write,
+};
+
+const PLANNED: &str = "promote --source-server SOURCE --quiet-time 100ms";
+
+#[test]
+fn a_promoted_topic_belongs_to_its_producers_while_the_mirror_goes_on_with_others() {
+    skip_unless_barnabas!();
+    let mut pair = Pair::start();
+    let (mut source, mut target) = pair.connect();
+    for topic in ["first", "second"] {
+        source.create_topic(topic, 1);
+        write(&mut source, topic, "a", 0..3);
+    }
+    let mirror = pair.sites.start("--topics .* --exclude-groups g");
+    commit(&mut source, "g", "first", 2);
+    pair.sites.expect(
+        &format!("{PLANNED} --topics first"),
+        0,
+        &["Nothing was changed"],
+    );
+    assert_eq!(target.try_produce("first", b"own"), POLICY_VIOLATION);
+
+    // The frozen mirror still takes the topic for mirrored when it wakes up.
+    mirror.freeze();
+    let words = ["1 partition, 1 group", "writable now: first."];
+    pair.sites
+        .expect(&format!("{PLANNED} --topics first --execute"), 0, &words);
+    assert_eq!(stable_offset(&mut target, "g", "first"), Some(2));
+    write(&mut source, "first", "late", 3..6);
+    write(&mut source, "second", "a", 3..6);
+    mirror.signal(nix::sys::signal::Signal::SIGCONT);
+    assert_copied(&mut source, &mut target, "second");
+    wait_for_output(&mirror, "the topic first is being promoted");
+    assert_eq!(target.produce("first", -1, &[b"own"]), 3);
+    assert_eq!(target.try_produce("second", b"own"), POLICY_VIOLATION);
+
+    stop(&mirror);
+    pair.target.kill();
+    pair.target.restart();
+    let (_, mut target) = pair.connect();
+    let _mirror = pair.sites.start("--topics .*");
+    commit(&mut source, "g", "first", 6);
+    commit(&mut source, "g", "second", 6);
+    wait_for_commit(&mut target, "g", "second", 6);
+    assert_eq!(stable_offset(&mut target, "g", "first"), Some(2));
+    assert_eq!(target.produce("first", -1, &[b"own"]), 4);
+    assert_eq!(target.try_produce("second", b"own"), POLICY_VIOLATION);
+    pair.sites.expect("status", 0, &["first", "promoted"]);
+}
+
+#[test]
+fn a_planned_move_is_refused_while_anything_is_missing_or_moving() {
+    skip_unless_barnabas!();
+    let pair = Pair::start();
+    let (mut source, mut target) = pair.connect();
+    source.create_topic("t", 1);
+    write(&mut source, "t", "a", 0..3);
+    let mirror = pair.sites.start("--topics t");
+    wait_for_end(&mut target, "t", 3);
+    let promote = format!("{PLANNED} --all --timeout 500ms --execute");
+    pair.sites.expect(
+        "promote --all --execute",
+        1,
+        &["--source-server", "--allow-loss"],
+    );
+    pair.sites.expect(
+        &format!("{PLANNED} --topics u"),
+        1,
+        &["no mirrored topic u"],
+    );
+
+    let mut producer = TransactionalProducer::init(&mut source, "p", TransactionVersion::V2);
+    producer.send(&mut source, "t", 0, "open");
+    pair.sites
+        .expect(&promote, 1, &["open transaction", "No topic is promoted"]);
+    stop(&mirror);
+    producer.commit(&mut source);
+    wait_for_end(&mut source, "t", 5);
+    pair.sites
+        .expect(&promote, 1, &["up to offset 3", "Is the mirror running?"]);
+
+    let _mirror = pair.sites.start("--topics t");
+    std::thread::scope(|scope| {
+        let refused = scope.spawn(|| pair.sites.expect(&promote, 1, &["still gets records"]));
+        while !refused.is_finished() {
+            write(&mut source, "t", "busy", 0..1);
+        }
+    });
+    assert_eq!(target.try_produce("t", b"own"), POLICY_VIOLATION);
+    pair.sites.promote();
+    assert_copied(&mut source, &mut target, "t");
+    pair.sites.expect(&promote, 0, &["Promoted earlier: t."]);
+}
+
+#[test]
+fn after_a_disaster_the_losses_are_named_and_no_transaction_stays_open() {
+    skip_unless_barnabas!();
+    let mut pair = Pair::start();
+    let (mut source, mut target) = pair.connect();
+    source.create_topic("t", 1);
+    write(&mut source, "t", "a", 0..1);
+    let _mirror = pair.sites.start("--topics t");
+    pair.sites
+        .wait_for_status("t", |it| it["delay_seconds"].is_number());
+    let [mut first, mut second] = ["first", "second"]
+        .map(|id| TransactionalProducer::init(&mut source, id, TransactionVersion::V2));
+    first.send(&mut source, "t", 0, "torn");
+    second.send(&mut source, "t", 0, "open");
+    first.commit(&mut source);
+    commit(&mut source, "g", "t", 2);
+    wait_for_commit(&mut target, "g", "t", 2);
+    pair.sites.wait_for_status("t", |it| {
+        it["records_behind"] == 2 && it["groups"][0].is_object()
+    });
+    pair.source.kill();
+
+    let words = [
+        "t has all that its source had at 20",
+        "Partition 0 lacks at least 2 records, from offset 2 on",
+        "the end of 1 transaction",
+        "The group g may read again",
+    ];
+    pair.sites.expect("promote --all --allow-loss", 0, &words);
+    assert!(read_committed(&mut target, "t", 0).is_blocked);
+    pair.sites
+        .expect("promote --all --allow-loss --execute", 0, &words);
+    assert_eq!(target.produce("t", -1, &[b"new"]), 3);
+    assert_eq!(read_committed(&mut target, "t", 0).values, ["a0", "new"]);
+}

@@ -1,0 +1,195 @@
+//! Sources that lose records, targets that have their own, and outages.
+
+use protocol_tests::cluster::Cluster;
+use protocol_tests::log_dirs::copy_dir;
+use protocol_tests::mirror::{Sites, stop, wait_for_output};
+use protocol_tests::ports::free_port;
+use protocol_tests::skip_unless_barnabas;
+use protocol_tests::topics::{delete_records, delete_topic};
+use protocol_tests::transactions::{TransactionVersion, TransactionalProducer, read_committed};
+
+use super::pair::{Pair, SMALL, assert_copied, partition_count, records, wait_for_end, write};
+
+#[test]
+fn a_truncated_source_stops_its_partition_even_after_it_has_grown_again() {
+    skip_unless_barnabas!();
+    let mut pair = Pair::start();
+    let (mut source, _) = pair.connect();
+    for topic in ["short", "regrown", "intact"] {
+        source.create_topic(topic, 1);
+        write(&mut source, topic, "a", 0..2);
+    }
+    pair.source.stop();
+    let saved = pair.source.directory().join("saved");
+    copy_dir(&pair.source.log_dir(), &saved);
+    pair.source.restart();
+    let (mut source, mut target) = pair.connect();
+    let mirror = pair.sites.start("--topics .*");
+    for topic in ["short", "regrown"] {
+        write(&mut source, topic, "lost", 2..5);
+        wait_for_end(&mut target, topic, 5);
+    }
+
+    mirror.freeze();
+    pair.source.stop();
+    std::fs::remove_dir_all(pair.source.log_dir()).unwrap();
+    copy_dir(&saved, &pair.source.log_dir());
+    pair.source.restart();
+    let (mut source, _) = pair.connect();
+    write(&mut source, "regrown", "other", 2..9);
+    write(&mut source, "intact", "a", 2..4);
+    mirror.signal(nix::sys::signal::Signal::SIGCONT);
+    assert_copied(&mut source, &mut target, "intact");
+    for topic in ["short", "regrown"] {
+        pair.sites
+            .wait_for_status(topic, |it| it["state"] == "stopped");
+        assert_eq!(target.end_offset(topic, 0), 5);
+    }
+    let words = ["regrown-0 has stopped: the source has another record at offset 4"];
+    pair.sites.expect("status", 0, &words);
+    wait_for_output(
+        &mirror,
+        "short-0 is not copied any more: the source ends before offset 5",
+    );
+    let promote = "promote --topics short --source-server SOURCE --quiet-time 100ms --execute";
+    pair.sites
+        .expect(promote, 1, &["records that the source does not have"]);
+}
+
+#[test]
+fn a_source_that_was_created_again_stops_its_topic_until_the_copy_is_deleted() {
+    skip_unless_barnabas!();
+    let pair = Pair::start();
+    let (mut source, mut target) = pair.connect();
+    source.create_topic("t", 1);
+    write(&mut source, "t", "old", 0..2);
+    let _mirror = pair.sites.start("--topics t");
+    wait_for_end(&mut target, "t", 2);
+    let before = records(&mut target, "t");
+    delete_topic(&mut source, "t");
+    source.create_topic("t", 1);
+    write(&mut source, "t", "new", 0..5);
+    let says_why = |it: &serde_json::Value| it["problem"].to_string().contains("created again");
+    assert_eq!(
+        pair.sites.wait_for_status("t", says_why)["state"],
+        "stopped"
+    );
+    assert_eq!(records(&mut target, "t"), before);
+
+    let request = kafka_protocol::messages::DeleteTopicsRequest::default()
+        .with_topic_names(vec![protocol_tests::wire::topic_name("t")]);
+    assert_eq!(target.call(5, &request).responses[0].error_code, 0);
+    assert_copied(&mut source, &mut target, "t");
+}
+
+#[test]
+fn a_gap_is_reported_and_leaves_no_transaction_open() {
+    skip_unless_barnabas!();
+    let pair = Pair::start();
+    let (mut source, mut target) = pair.connect();
+    source.create_topic("t", 1);
+    source.create_topic("emptied", 1);
+    write(&mut source, "emptied", "a", 0..1);
+    let [mut first, mut second] = ["first", "second"]
+        .map(|id| TransactionalProducer::init(&mut source, id, TransactionVersion::V2));
+    first.send(&mut source, "t", 0, "aborted");
+    second.send(&mut source, "t", 0, "deleted");
+    first.abort(&mut source);
+    let mirror = pair.sites.start("--topics .*");
+    wait_for_end(&mut target, "t", 1);
+    wait_for_end(&mut target, "emptied", 1);
+    stop(&mirror);
+
+    second.commit(&mut source);
+    wait_for_end(&mut source, "t", 4);
+    source.produce("t", -1, &[b"deleted", b"kept"]);
+    delete_records(&mut source, "t", 5);
+    write(&mut source, "emptied", "a", 1..7);
+    delete_records(&mut source, "emptied", 7);
+    let mirror = pair.sites.start("--topics .*");
+    assert_copied(&mut source, &mut target, "t");
+    assert_copied(&mut source, &mut target, "emptied");
+    wait_for_output(
+        &mirror,
+        "t-0 has a gap: the source has deleted the offsets 1 to 4",
+    );
+    pair.sites
+        .wait_for_status("emptied", |it| it["missed_records"] == 6);
+    let mut stable = protocol_tests::wire::list_offsets("t", 0, -1);
+    stable.isolation_level = 1;
+    assert_eq!(target.call(7, &stable).topics[0].partitions[0].offset, 6);
+    pair.sites.promote();
+    assert_eq!(target.produce("emptied", -1, &[b"next"]), 7);
+}
+
+#[test]
+fn mistakes_are_named_at_the_start_and_change_nothing() {
+    skip_unless_barnabas!();
+    let pair = Pair::start();
+    let (mut source, mut target) = pair.connect();
+    for topic in ["taken", "empty", "new"] {
+        source.create_topic(topic, 1);
+        write(&mut source, topic, "a", 0..2);
+    }
+    target.create_topic("empty", 1);
+    target.create_topic("taken", 1);
+    write(&mut target, "taken", "own", 0..1);
+    let all = "--source-server SOURCE --topics .*";
+    pair.sites
+        .expect(all, 1, &["the topic taken", "records of its own"]);
+    assert_eq!(partition_count(&mut target, "new"), 0);
+    pair.sites
+        .expect("--source-server SOURCE --topics *", 1, &["write .*"]);
+    let itself = Sites::new(&pair.sites.source, &pair.sites.source);
+    itself.expect(all, 1, &["the same cluster"]);
+
+    let impatient = pair.source.directory().join("client.properties");
+    std::fs::write(&impatient, "default.api.timeout.ms=300").unwrap();
+    let nowhere = Sites::new(&format!("127.0.0.1:{}", free_port()), &pair.sites.target);
+    let arguments = format!("{all} --source-config {}", impatient.display());
+    nowhere.expect(
+        &arguments,
+        1,
+        &["the source at 127.0.0.1:", "cannot be reached"],
+    );
+
+    // Once it has topics, a service starts in spite of another one.
+    stop(&pair.sites.start("--topics empty"));
+    let mirror = pair.sites.start("--topics .*");
+    wait_for_output(
+        &mirror,
+        "the topic taken: the target has a topic of this name",
+    );
+    assert_copied(&mut source, &mut target, "empty");
+    assert_copied(&mut source, &mut target, "new");
+    assert_eq!(target.produce("taken", -1, &[b"own"]), 1);
+}
+
+#[test]
+fn the_copy_goes_on_after_failovers_on_both_sides() {
+    skip_unless_barnabas!();
+    let [mut source, mut target] = [(); 2].map(|()| Cluster::start_combined(3, SMALL));
+    source.create_topic("t", 1, 3, &[]);
+    let sites = Sites::new(&source.bootstrap(), &target.bootstrap());
+    let _mirror = sites.start("--topics t");
+    let leader = |cluster: &Cluster| cluster.connect(cluster.leader("t", 0));
+    let mut producer_end = 0;
+    for step in 0..3 {
+        let cluster = if step == 1 { &mut source } else { &mut target };
+        cluster.wait_until_in_sync("t");
+        let former = cluster.leader("t", 0);
+        cluster.kill(former);
+        cluster.wait_until("another broker leads", || cluster.leader("t", 0) != former);
+        cluster.restart(former);
+        let client = &mut leader(&source);
+        client.end_offset("t", 0);
+        write(client, "t", "a", producer_end..producer_end + 20);
+        producer_end += 20;
+    }
+    assert_copied(&mut leader(&source), &mut leader(&target), "t");
+    assert_eq!(
+        read_committed(&mut leader(&target), "t", 0).values.len(),
+        60
+    );
+    assert_eq!(target.partitions_at(1, "t").unwrap()[0].replicas.len(), 3);
+}

@@ -1,0 +1,255 @@
+//! The checks of a promotion whose source still runs: it has stopped changing, and the copies lack
+//! nothing.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use crate::groups::{OffsetWriter, Offsets, is_temporary, read_offsets};
+use crate::problems::{Problems, fail_on, refused};
+use crate::promotion::{Promotion, ask_leaders};
+use crate::settings::Selection;
+use crate::side::Side;
+use barnabas_admin::Partition;
+use barnabas_client::consumer::search::Fetched;
+use barnabas_client::{ClusterOptions, LATEST, Retries};
+use barnabas_os::clock;
+use barnabas_protocol::error::ErrorCode;
+use barnabas_protocol::mirror::{GroupOffsets, MirroredTopic, Position};
+use barnabas_protocol::records::copies::fingerprint_at;
+
+pub struct PlannedMove {
+    source: Side,
+    groups: Selection,
+    /// How long the source must stay as it is.
+    quiet_time: Duration,
+    /// How long the target has to catch up.
+    timeout: Duration,
+}
+
+/// The ends of the partitions and the offsets of the groups at the source.
+pub struct SourceState {
+    ends: BTreeMap<Partition, i64>,
+    offsets: Offsets,
+}
+
+impl SourceState {
+    pub fn partitions(&self) -> usize {
+        self.ends.len()
+    }
+
+    pub fn groups(&self) -> usize {
+        BTreeSet::from_iter(self.offsets.keys().map(|it| &it.0)).len()
+    }
+}
+
+impl PlannedMove {
+    pub async fn connect(
+        source: &ClusterOptions,
+        groups: Selection,
+        quiet_time: Duration,
+        timeout: Duration,
+    ) -> Result<Self, String> {
+        Ok(Self {
+            source: Side::source(source).await?,
+            groups,
+            quiet_time,
+            timeout,
+        })
+    }
+
+    pub(crate) async fn wait_until_quiet(
+        &mut self,
+        topics: &[MirroredTopic],
+    ) -> Result<SourceState, String> {
+        let state = self.read(topics).await?;
+        self.check_transactions(&state).await?;
+        self.check_members(&state).await?;
+        clock::sleep(self.quiet_time).await;
+        self.check_unchanged(topics, &state).await?;
+        Ok(state)
+    }
+
+    async fn read(&mut self, topics: &[MirroredTopic]) -> Result<SourceState, String> {
+        self.source.refresh().await?;
+        let layout = &self.source.layout;
+        let foreign = topics
+            .iter()
+            .filter(|it| !layout.has_source(&it.name, &it.link.source));
+        fail_on(&Problems::from_iter(foreign.map(|it| {
+            let why = if it.link.source.cluster_id == layout.cluster_id {
+                "the source has deleted it, or hides it. Promote it with --allow-loss".to_owned()
+            } else {
+                format!(
+                    "it is copied from another cluster, {}",
+                    it.link.source.cluster_id
+                )
+            };
+            (it.name.clone(), why)
+        })))?;
+        let partitions =
+            Vec::from_iter(topics.iter().flat_map(|it| layout.partitions_of(&it.name)));
+        let ends = self.source.offsets(&partitions, LATEST).await?;
+        let names = BTreeSet::from_iter(topics.iter().map(|it| it.name.as_str()));
+        let reading = read_offsets(&mut self.source, &self.groups, &|it| names.contains(it)).await;
+        match reading.failure {
+            Some(why) => Err(why),
+            None => Ok(SourceState {
+                ends,
+                offsets: reading.offsets,
+            }),
+        }
+    }
+
+    pub(crate) async fn check_unchanged(
+        &mut self,
+        topics: &[MirroredTopic],
+        before: &SourceState,
+    ) -> Result<(), String> {
+        let now = self.read(topics).await?;
+        let mut problems = Problems::new();
+        for (key @ (group, topic), offsets) in &now.offsets {
+            if before.offsets.get(key) != Some(offsets) {
+                let why =
+                    format!("the group {group} still commits at the source. Stop its consumers");
+                problems.insert(topic.clone(), why);
+            }
+        }
+        for (partition, end) in &now.ends {
+            if before.ends.get(partition) != Some(end) {
+                let why = "it still gets records at the source. Stop its producers";
+                problems.insert(partition.0.clone(), why.to_owned());
+            }
+        }
+        fail_on(&problems)
+    }
+
+    async fn check_transactions(&mut self, state: &SourceState) -> Result<(), String> {
+        let is_open = |end: i64, it: &Fetched| {
+            (0..end.min(it.high_watermark)).contains(&it.last_stable_offset)
+        };
+        let open = self.source.read_at(&state.ends, is_open).await?;
+        let open = open.into_iter().filter(|it| it.1).map(|((topic, index), _)| {
+            let why = format!(
+                "partition {index} has an open transaction at the source. Stop its producer, and \
+                 wait until it ends or times out"
+            );
+            (topic, why)
+        });
+        fail_on(&open.collect())
+    }
+
+    /// An idle consumer commits nothing new, but would go on at the source while its group moves.
+    async fn check_members(&mut self, state: &SourceState) -> Result<(), String> {
+        let mut problems = Problems::new();
+        for id in BTreeSet::from_iter(state.offsets.keys().map(|it| &it.0)) {
+            // A group of another kind, such as a streams group, is judged only by its commits.
+            let Ok(group) = self.source.admin.describe_group(id).await else {
+                continue;
+            };
+            let assigned = group.members.iter().flat_map(|it| &it.assignment);
+            for (topic, _) in assigned.filter(|it| state.ends.contains_key(*it)) {
+                let why = format!(
+                    "the group {id} still reads it at the source. Stop its consumers, or leave it \
+                     out with --exclude-groups"
+                );
+                problems.insert(topic.clone(), why);
+            }
+        }
+        fail_on(&problems)
+    }
+
+    pub(crate) async fn wait_for_copies(
+        &mut self,
+        promotion: &mut Promotion,
+        state: &SourceState,
+    ) -> Result<(), String> {
+        let end_of = |it: &Partition| state.ends.get(it).copied().unwrap_or(0);
+        let has_arrived = |it: &Partition, at: &Position| at.high_watermark >= end_of(it);
+        let target = &mut promotion.target;
+        let asked = ask_leaders(target, &promotion.topics, false, self.timeout, &has_arrived).await;
+        let mut problems = asked.problems;
+        for (topic, index) in state
+            .ends
+            .keys()
+            .filter(|it| !asked.found.contains_key(*it))
+        {
+            let missing = || format!("partition {index} is missing at the target");
+            problems.entry(topic.clone()).or_insert_with(missing);
+        }
+        fail_on(&problems).map_err(|why| {
+            format!(
+                "{why}\nThe source has more. Is the mirror running? See `barnabas mirror status`."
+            )
+        })?;
+        let last_records = asked
+            .found
+            .iter()
+            .filter(|it| state.ends.contains_key(it.0));
+        let last_records = last_records.map(|(it, at)| (it.clone(), at.last_record.offset));
+        let last_records = BTreeMap::from_iter(last_records.filter(|it| it.1 >= 0));
+        let at_source = self.source.read_at(&last_records, |offset, it| {
+            fingerprint_at(&it.batches, offset)
+        });
+        let at_source = at_source.await?;
+        for (partition, position) in &asked.found {
+            // Compaction or retention at the source may have removed the record.
+            let original = at_source.get(partition).copied().flatten();
+            let is_different = original.is_some_and(|it| it != position.last_record);
+            if is_different || position.log_end > end_of(partition) {
+                let (topic, index) = partition;
+                let why = format!(
+                    "partition {index} has records that the source does not have. Delete the copy \
+                     to begin anew, or promote it with --allow-loss"
+                );
+                problems.insert(topic.clone(), why);
+            }
+        }
+        fail_on(&problems)
+    }
+
+    /// Gives the groups their last offsets, while the topics are stopped. Returns the groups that are
+    /// left alone, since they have members at the target.
+    pub(crate) async fn copy_offsets(
+        &self,
+        promotion: &mut Promotion,
+        state: &SourceState,
+    ) -> Result<Vec<String>, String> {
+        let topics = BTreeMap::from_iter(promotion.topics.iter().map(|it| (&it.name, it)));
+        let items = state.offsets.iter().map(|((group, name), offsets)| {
+            let mut partitions = offsets.clone();
+            partitions.retain(|it| state.ends.contains_key(&(name.clone(), it.partition)));
+            GroupOffsets {
+                group: group.clone(),
+                topic: topics[name].id,
+                generation: topics[name].link.generation,
+                state: topics[name].link.state,
+                partitions,
+            }
+        });
+        let mut waiting = Vec::from_iter(items);
+        let mut writer = OffsetWriter::default();
+        let mut with_members = BTreeSet::new();
+        let mut retries = Retries::new(self.timeout);
+        loop {
+            let outcomes = writer.write(&mut promotion.target, &waiting).await?;
+            let mut failure = None;
+            for (item, outcome) in std::mem::take(&mut waiting).into_iter().zip(outcomes) {
+                let Err(why) = outcome else { continue };
+                let words = refused(&format!("the group {} gets no offsets", item.group), &why);
+                if why.code == ErrorCode::NonEmptyGroup {
+                    with_members.insert(item.group);
+                } else if is_temporary(why.code) {
+                    failure = Some(words);
+                    waiting.push(item);
+                } else {
+                    return Err(words);
+                }
+            }
+            match failure {
+                None => return Ok(with_members.into_iter().collect()),
+                Some(why) if !retries.wait().await => return Err(why),
+                Some(_) => promotion.target.refresh().await?,
+            }
+        }
+    }
+}

@@ -1,0 +1,120 @@
+//! What a mirror copies, and how.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use barnabas_base::re2::TopicRegex;
+use barnabas_client::ClusterOptions;
+use barnabas_metadata::names::SCHEMAS_TOPIC;
+
+#[derive(Clone)]
+pub struct Settings {
+    pub source: ClusterOptions,
+    pub target: ClusterOptions,
+    pub topics: Selection,
+    pub groups: Selection,
+    /// For new topics; `None` takes that of the source, as far as the target has brokers.
+    pub replication_factor: Option<i16>,
+    /// Options that all copies get in place of those of their sources.
+    pub topic_options: Vec<(String, String)>,
+    /// The most bytes that are read from the source in a second.
+    pub bytes_per_second: Option<u64>,
+    /// The pause between two looks at topics and groups.
+    pub interval: Duration,
+}
+
+/// Options and unchanged offsets are compared once in this many intervals.
+pub(crate) const INTERVALS_PER_REFRESH: u32 = 15;
+
+/// Selects topics or groups by their names.
+#[derive(Clone)]
+pub struct Selection {
+    /// `None` stands for all names.
+    included: Option<Arc<[Pattern]>>,
+    excluded: Arc<[Pattern]>,
+}
+
+struct Pattern {
+    text: String,
+    regex: TopicRegex,
+}
+
+impl Selection {
+    pub fn all() -> Self {
+        Self {
+            included: None,
+            excluded: Arc::default(),
+        }
+    }
+
+    /// Takes regular expressions for whole names. An empty `included` stands for all names.
+    pub fn new(included: &[String], excluded: &[String]) -> Result<Self, String> {
+        Ok(Self {
+            included: Some(compile(included)?).filter(|it| !it.is_empty()),
+            excluded: compile(excluded)?,
+        })
+    }
+
+    pub fn contains(&self, name: &str) -> bool {
+        let matches = |patterns: &[Pattern]| patterns.iter().any(|it| it.regex.matches(name));
+        self.included.as_deref().is_none_or(matches) && !matches(&self.excluded)
+    }
+
+    /// Like [`Self::contains`], without the topics in which brokers and registries keep their state.
+    pub fn contains_topic(&self, name: &str) -> bool {
+        let is_internal = name.starts_with("__")
+            || (name == SCHEMAS_TOPIC && !self.literal_names().any(|it| it == name));
+        !is_internal && self.contains(name)
+    }
+
+    /// The included patterns that are valid names of topics themselves.
+    pub(crate) fn literal_names(&self) -> impl Iterator<Item = &str> {
+        let is_literal = |c: char| c.is_ascii_alphanumeric() || "._-".contains(c);
+        let patterns = self.included.iter().flat_map(|it| it.iter());
+        let texts = patterns.map(|it| it.text.as_str());
+        texts.filter(move |it| it.chars().all(is_literal) && self.contains(it))
+    }
+}
+
+fn compile(texts: &[String]) -> Result<Arc<[Pattern]>, String> {
+    let pattern = |text: &String| {
+        let text = text.trim().to_owned();
+        if text.is_empty() {
+            return Err("a pattern is empty".to_owned());
+        }
+        match TopicRegex::compile(&text) {
+            Ok(regex) => Ok(Pattern { text, regex }),
+            Err(why) if text.starts_with('*') => Err(format!(
+                "{text} is no regular expression ({}); write .* for any text",
+                why.0
+            )),
+            Err(why) => Err(format!("{text} is no regular expression ({})", why.0)),
+        }
+    };
+    texts.iter().map(pattern).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn selection(included: &[&str], excluded: &[&str]) -> Selection {
+        let owned = |texts: &[&str]| Vec::from_iter(texts.iter().map(|it| (*it).to_owned()));
+        Selection::new(&owned(included), &owned(excluded)).unwrap()
+    }
+
+    #[test]
+    fn patterns_match_whole_names_and_exclusions_win() {
+        let chosen = selection(&["orders", "pay.*"], &[".*-test"]);
+        assert!(chosen.contains("orders") && chosen.contains("payments"));
+        assert!(!chosen.contains("orders-2") && !chosen.contains("pay-test"));
+    }
+
+    #[test]
+    fn internal_topics_are_left_out_and_the_schemas_need_their_name() {
+        let all = selection(&[".*", "__consumer_offsets"], &[]);
+        assert!(all.contains_topic("_private"));
+        assert!(!all.contains_topic("__consumer_offsets") && !all.contains_topic("_schemas"));
+        assert!(selection(&["_schemas"], &[]).contains_topic("_schemas"));
+    }
+}

@@ -1,0 +1,325 @@
+//! The source or the target: the connections to a cluster, and what its metadata says.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use bytes::Bytes;
+use kafka_protocol::messages::MetadataResponse;
+use kafka_protocol::messages::metadata_response::MetadataResponseTopic;
+
+use barnabas_admin::records::FetchLimits;
+use barnabas_admin::{Admin, Attempts, Partition};
+use barnabas_base::TopicId;
+use barnabas_client::consumer::IsolationLevel;
+use barnabas_client::consumer::search::Fetched;
+use barnabas_client::{ClientError, Cluster, ClusterOptions, Connection, HostAndPort, Target};
+use barnabas_protocol::error::ErrorCode;
+use barnabas_protocol::mirror::{MirroredTopic, Source};
+use barnabas_protocol::records::copies::bytes_below;
+
+/// A call is repeated for at most this long, so that one dead broker holds up little else.
+const API_TIMEOUT: Duration = Duration::from_secs(10);
+/// The limits for reading one batch of each of many partitions.
+const PROBE_LIMITS: FetchLimits = FetchLimits {
+    response_bytes: 8 << 20,
+    partition_bytes: 256 << 10,
+    wait_ms: 0,
+};
+
+pub(crate) struct Side {
+    /// "the source" or "the target".
+    pub(crate) name: &'static str,
+    pub(crate) admin: Admin,
+    /// The metadata as of the last [`Self::refresh`].
+    pub(crate) layout: Layout,
+    /// Requests the metadata, which the admin client returns without leader epochs.
+    cluster: Cluster,
+}
+
+#[derive(Default)]
+pub(crate) struct Layout {
+    pub(crate) cluster_id: String,
+    pub(crate) brokers: BTreeMap<i32, HostAndPort>,
+    pub(crate) topics: BTreeMap<String, TopicLayout>,
+}
+
+pub(crate) struct TopicLayout {
+    pub(crate) id: TopicId,
+    pub(crate) replicas: usize,
+    /// The leader of each partition, by index. It is empty while the topic is being created.
+    pub(crate) leaders: Vec<Leader>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Leader {
+    pub(crate) broker: Option<i32>,
+    pub(crate) epoch: i32,
+}
+
+impl Leader {
+    pub(crate) const UNKNOWN: Self = Self {
+        broker: None,
+        epoch: -1,
+    };
+}
+
+impl Side {
+    pub(crate) async fn source(options: &ClusterOptions) -> Result<Self, String> {
+        Self::connect("the source", options).await
+    }
+
+    /// Connects, and fails unless the cluster can take copies.
+    pub(crate) async fn target(options: &ClusterOptions) -> Result<Self, String> {
+        let mut target = Self::connect("the target", options).await?;
+        target.check_for_barnabas().await?;
+        Ok(target)
+    }
+
+    async fn connect(name: &'static str, options: &ClusterOptions) -> Result<Self, String> {
+        let options = ClusterOptions {
+            api_timeout: options.api_timeout.min(API_TIMEOUT),
+            ..options.clone()
+        };
+        let failed = |why: ClientError| {
+            let advice = why.with_advice();
+            let advice = match name {
+                "the source" => advice.replace("--command-config", "--source-config"),
+                _ => advice,
+            };
+            format!(
+                "{name} at {} cannot be reached: {advice}",
+                options.bootstrap_servers
+            )
+        };
+        let cluster = Cluster::connect(options.clone()).await.map_err(failed)?;
+        let admin = Admin::new(Cluster::connect(options.clone()).await.map_err(failed)?);
+        let mut side = Self {
+            name,
+            admin,
+            layout: Layout::default(),
+            cluster,
+        };
+        side.refresh().await?;
+        Ok(side)
+    }
+
+    /// Other brokers close the connection after a request that they do not know.
+    pub(crate) async fn check_for_barnabas(&mut self) -> Result<(), String> {
+        let attempts = self.admin.set_attempts(Attempts::Single);
+        let mut described = self.admin.describe_mirrors(Target::Any).await;
+        if described.is_err() {
+            // The broker may have stopped just now. The next request then goes to another one.
+            described = self.admin.describe_mirrors(Target::Any).await;
+        }
+        self.admin.set_attempts(attempts);
+        match described {
+            Err(why @ ClientError::Disconnected { .. }) => Err(format!(
+                "{} must be a cluster of Barnabas 0.7.0 or later: {why}",
+                self.name
+            )),
+            described => described.map(drop).map_err(|why| self.failure(&why)),
+        }
+    }
+
+    pub(crate) async fn refresh(&mut self) -> Result<(), String> {
+        let response = self.cluster.metadata(None).await;
+        self.layout = Layout::of(&response.map_err(|why| self.failure(&why))?);
+        let known = self
+            .admin
+            .nodes()
+            .into_iter()
+            .map(|it| (it.id, it.host, it.port));
+        let listed = self.layout.brokers.iter();
+        if !known.eq(listed.map(|(id, it)| (*id, it.host.clone(), it.port))) {
+            self.admin
+                .refresh()
+                .await
+                .map_err(|why| self.failure(&why))?;
+        }
+        Ok(())
+    }
+
+    pub(crate) fn failure(&self, why: &ClientError) -> String {
+        format!("a request to {} has failed: {why}", self.name)
+    }
+
+    /// The topics that have a link, by name.
+    pub(crate) async fn links(&mut self) -> Result<BTreeMap<String, MirroredTopic>, String> {
+        let described = self.admin.describe_mirrors(Target::Any).await;
+        let described = described.map_err(|why| self.failure(&why))?;
+        Ok(described
+            .into_iter()
+            .map(|it| (it.name.clone(), it))
+            .collect())
+    }
+
+    /// The offset of each partition for a timestamp, `EARLIEST` or `LATEST`.
+    pub(crate) async fn offsets(
+        &mut self,
+        partitions: &[Partition],
+        timestamp: i64,
+    ) -> Result<BTreeMap<Partition, i64>, String> {
+        let listed = self.admin.list_offsets(partitions, timestamp).await;
+        let listed = listed.map_err(|why| self.failure(&why))?.into_iter();
+        let offsets = listed.map(|(partition, offset)| match offset {
+            Ok(offset) => Ok((partition, offset)),
+            Err(why) => Err(self.unreadable(&partition, why.code)),
+        });
+        offsets.collect()
+    }
+
+    /// Reads the batch at one offset of each partition, and keeps what `extract` makes of it. There
+    /// are no batches if the log does not have that offset.
+    pub(crate) async fn read_at<T>(
+        &mut self,
+        offsets: &BTreeMap<Partition, i64>,
+        extract: impl Fn(i64, &Fetched) -> T,
+    ) -> Result<BTreeMap<Partition, T>, String> {
+        let mut waiting: BTreeMap<i32, Vec<(Partition, i64)>> = BTreeMap::new();
+        for (partition, offset) in offsets {
+            let leader = self.layout.leader(partition).broker;
+            let missing = || self.unreadable(partition, ErrorCode::LeaderNotAvailable);
+            let of_leader = waiting.entry(leader.ok_or_else(missing)?).or_default();
+            of_leader.push((partition.clone(), *offset));
+        }
+        let mut extracts = BTreeMap::new();
+        while let Some((leader, wanted)) = waiting.pop_first() {
+            let isolation = IsolationLevel::ReadUncommitted;
+            let broker = Target::Broker(leader);
+            let fetch = self
+                .admin
+                .fetch_isolated_at(broker, &wanted, PROBE_LIMITS, isolation);
+            let mut fetched = fetch.await.map_err(|why| self.failure(&why))?;
+            for (nth, (partition, offset)) in wanted.into_iter().enumerate() {
+                let found = match fetched.remove(&partition) {
+                    Some(Ok(found)) => found,
+                    Some(Err(why)) if why.code == ErrorCode::OffsetOutOfRange => Fetched::default(),
+                    Some(Err(why)) => return Err(self.unreadable(&partition, why.code)),
+                    None => return Err(self.unreadable(&partition, ErrorCode::RequestTimedOut)),
+                };
+                // Only the first partition of a request surely gets a whole batch.
+                if nth > 0 && offset < found.high_watermark && whole(&found.batches).is_empty() {
+                    waiting.entry(leader).or_default().push((partition, offset));
+                } else {
+                    extracts.insert(partition, extract(offset, &found));
+                }
+            }
+        }
+        Ok(extracts)
+    }
+
+    fn unreadable(&self, (topic, index): &Partition, code: ErrorCode) -> String {
+        format!(
+            "{topic}-{index} cannot be read at {}: {}",
+            self.name,
+            code.name()
+        )
+    }
+}
+
+/// The leading batches that are complete. A response can end within a batch.
+pub(crate) fn whole(batches: &Bytes) -> Bytes {
+    batches.slice(..bytes_below(batches, i64::MAX))
+}
+
+/// The topics of a cluster that are or were mirrored, each with the newest report that a broker has.
+pub async fn mirrored_topics(options: &ClusterOptions) -> Result<Vec<MirroredTopic>, String> {
+    Side::target(options).await?.links_with_reports().await
+}
+
+impl Side {
+    /// A broker that has restarted has no reports until a mirror runs, so all are asked.
+    pub(crate) async fn links_with_reports(&mut self) -> Result<Vec<MirroredTopic>, String> {
+        let mut topics = self.links().await?;
+        let attempts = self.admin.set_attempts(Attempts::Single);
+        for broker in self.admin.node_ids() {
+            let described = self.admin.describe_mirrors(Target::Broker(broker)).await;
+            for other in described.into_iter().flatten() {
+                if let Some(known) = topics.get_mut(&other.name)
+                    && other.link == known.link
+                    && other.report_age_ms >= 0
+                    && !(0..=other.report_age_ms).contains(&known.report_age_ms)
+                {
+                    *known = other;
+                }
+            }
+        }
+        self.admin.set_attempts(attempts);
+        Ok(topics.into_values().collect())
+    }
+}
+
+impl Layout {
+    fn of(response: &MetadataResponse) -> Self {
+        let brokers = response.brokers.iter().map(|it| {
+            let address = HostAndPort {
+                host: it.host.to_string(),
+                port: it.port.try_into().unwrap_or_default(),
+            };
+            (it.node_id.0, address)
+        });
+        let topics = response.topics.iter();
+        let topics =
+            topics.filter_map(|it| Some((it.name.as_ref()?.to_string(), TopicLayout::of(it))));
+        Self {
+            cluster_id: response
+                .cluster_id
+                .as_deref()
+                .unwrap_or_default()
+                .to_owned(),
+            brokers: brokers.collect(),
+            topics: topics.collect(),
+        }
+    }
+
+    pub(crate) fn leader(&self, (topic, index): &Partition) -> Leader {
+        let leaders = self.topics.get(topic).map(|it| &it.leaders);
+        let leader = leaders.and_then(|it| it.get(usize::try_from(*index).ok()?));
+        leader.copied().unwrap_or(Leader::UNKNOWN)
+    }
+
+    pub(crate) fn partitions_of(&self, topic: &str) -> impl Iterator<Item = Partition> + use<> {
+        let count = self.topics.get(topic).map_or(0, |it| it.leaders.len());
+        let topic = topic.to_owned();
+        (0..).take(count).map(move |index| (topic.clone(), index))
+    }
+
+    /// Whether this cluster has the topic that a link names as its source. Clusters before Kafka 2.8
+    /// and some others have no topic ids, and can get them later.
+    pub(crate) fn has_source(&self, name: &str, source: &Source) -> bool {
+        let is_same = |it: &TopicLayout| {
+            it.id == source.topic_id || [it.id, source.topic_id].contains(&TopicId::ZERO)
+        };
+        self.cluster_id == source.cluster_id && self.topics.get(name).is_some_and(is_same)
+    }
+}
+
+impl TopicLayout {
+    fn of(topic: &MetadataResponseTopic) -> Self {
+        let mut leaders = vec![Leader::UNKNOWN; topic.partitions.len()];
+        for partition in &topic.partitions {
+            let index = usize::try_from(partition.partition_index).ok();
+            if let Some(leader) = index.and_then(|it| leaders.get_mut(it)) {
+                leader.broker = Some(partition.leader_id.0).filter(|id| *id >= 0);
+                leader.epoch = partition.leader_epoch;
+            }
+        }
+        let replicas = topic.partitions.iter().map(|it| it.replica_nodes.len());
+        Self {
+            id: topic.topic_id.into(),
+            // A partition that is being reassigned lists its old and its new replicas.
+            replicas: replicas.min().unwrap_or(1),
+            leaders,
+        }
+    }
+}
+
+/// Opens a connection of its own to a broker, for requests that must not wait for others.
+pub(crate) async fn open(
+    address: &HostAndPort,
+    options: &ClusterOptions,
+) -> Result<Connection, ClientError> {
+    let address = (address.host.as_str(), address.port);
+    let limit = options.request_timeout;
+    Connection::open(address, &options.security, &options.client_id, limit).await
+}

@@ -1,0 +1,188 @@
+//! `barnabas mirror promote`: makes mirrored topics writable.
+
+use std::time::Duration;
+
+use clap::Args;
+
+use super::arguments::{GroupArgs, SourceArgs, TargetArgs, TopicArgs};
+use super::status::{count, delay};
+use crate::values;
+use barnabas_base::text::printable;
+use barnabas_base::units::counted;
+use barnabas_mirror::{PlannedMove, Promotion, TopicState};
+use barnabas_os::clock;
+use barnabas_tool_support::output::print_line;
+use barnabas_tool_support::time::format_datetime;
+
+#[derive(Debug, Args)]
+pub(super) struct PromoteArgs {
+    #[command(flatten)]
+    source: SourceArgs,
+    #[command(flatten)]
+    target: TargetArgs,
+    #[command(flatten)]
+    topics: TopicArgs,
+    #[command(flatten)]
+    groups: GroupArgs,
+    /// Do without the source, after a disaster, and say what may be lost.
+    #[arg(long, conflicts_with_all = ["source_server", "source_config", "quiet_time", "timeout", "groups", "exclude_groups"])]
+    allow_loss: bool,
+    /// How long the source must get no record and no commit.
+    #[arg(long, value_name = "TIME", value_parser = values::interval, default_value = "5s")]
+    quiet_time: Duration,
+    /// How long to wait until the copies have all records.
+    #[arg(long, value_name = "TIME", value_parser = values::interval, default_value = "1min")]
+    timeout: Duration,
+    /// Carry out the promotion.
+    #[arg(long)]
+    execute: bool,
+}
+
+pub(super) async fn run(args: &PromoteArgs) -> Result<String, String> {
+    if !args.allow_loss && !args.source.is_given() {
+        return Err(
+            "for a planned move, name the source with --source-server. If the source is lost, pass \
+             --allow-loss"
+                .to_owned(),
+        );
+    }
+    let mut promotion = Promotion::of(&args.target.options()?, &args.topics.selection()?).await?;
+    let earlier = std::mem::take(&mut promotion.promoted);
+    if !earlier.is_empty() {
+        print_line(format!("Promoted earlier: {}.", earlier.join(", ")));
+    }
+    let names = promotion.names();
+    if names.is_empty() {
+        return Ok(String::new());
+    }
+    let result = if args.allow_loss {
+        promote_with_loss(args, &mut promotion).await
+    } else {
+        promote_as_planned(args, &mut promotion).await
+    };
+    if !promotion.promoted.is_empty() {
+        print_line(format!(
+            "Promoted, and writable now: {}.",
+            promotion.promoted.join(", ")
+        ));
+    }
+    result?;
+    if !args.execute {
+        print_line(format!(
+            "Nothing was changed. Add --execute to promote {}.",
+            names.join(", ")
+        ));
+    }
+    Ok(String::new())
+}
+
+async fn promote_as_planned(args: &PromoteArgs, promotion: &mut Promotion) -> Result<(), String> {
+    let source = args.source.options()?;
+    let groups = args.groups.selection()?;
+    let planned = PlannedMove::connect(&source, groups, args.quiet_time, args.timeout).await;
+    let mut planned = planned.map_err(|why| {
+        format!("{why}\nIf the source is lost, pass --allow-loss in place of its address.")
+    })?;
+    let checked = promotion.check(&mut planned).await;
+    let state = checked.map_err(|why| format!("{why}\nNo topic is promoted."))?;
+    print_line(format!(
+        "The source has stopped changing, and nothing is missing: {}, {}.",
+        counted(state.partitions(), "partition"),
+        counted(state.groups(), "group"),
+    ));
+    if args.execute {
+        for group in promotion.execute_planned(&mut planned, &state).await? {
+            let group = printable(&group);
+            print_line(format!(
+                "The group {group} has members at the target, and keeps its offsets."
+            ));
+        }
+    }
+    Ok(())
+}
+
+async fn promote_with_loss(args: &PromoteArgs, promotion: &mut Promotion) -> Result<(), String> {
+    let now_ms = clock::wall_ms();
+    for state in promotion.states().await? {
+        print_line(losses(&state, now_ms).join("\n  "));
+    }
+    print_line(
+        "A transaction may be whole in one partition and absent in another, which no log shows.",
+    );
+    if args.execute {
+        promotion.execute().await?;
+    }
+    Ok(())
+}
+
+/// A line about a topic, and one for each of its known losses.
+fn losses(state: &TopicState, now_ms: i64) -> Vec<String> {
+    let name = &state.topic.name;
+    let report = &state.topic.report;
+    let newest = state
+        .partitions
+        .values()
+        .map(|it| it.last_record.timestamp)
+        .max();
+    let mut lines = vec![match newest.filter(|it| *it >= 0) {
+        _ if report.delay_ms >= 0 => format!(
+            "{name} has all that its source had at {}, {} ago. Later records may be lost.",
+            utc(now_ms - report.delay_ms),
+            delay(report.delay_ms)
+        ),
+        Some(newest) => format!(
+            "{name}: no broker has a report on how complete it is. Its newest record is of {}. \
+             Records from before then may be lost too.",
+            utc(newest)
+        ),
+        None => format!("{name}: no broker has a report on how complete it is."),
+    }];
+    for it in &report.partitions {
+        let end = state
+            .partitions
+            .get(&it.partition)
+            .map_or(it.copied_end, |at| at.log_end);
+        if (0..it.source_end).contains(&end) {
+            lines.push(format!(
+                "Partition {} lacks at least {} records, from offset {end} on.",
+                it.partition,
+                count(it.source_end - end)
+            ));
+        }
+        if it.missed > 0 {
+            let missed = count(it.missed);
+            lines.push(format!(
+                "Partition {} has a gap of {missed} records.",
+                it.partition
+            ));
+        }
+    }
+    for (index, at) in state
+        .partitions
+        .iter()
+        .filter(|it| it.1.open_transactions > 0)
+    {
+        lines.push(format!(
+            "Partition {index} lacks the end of {}. It is aborted here, even if the source has \
+             committed it.",
+            counted(at.open_transactions.unsigned_abs() as usize, "transaction")
+        ));
+    }
+    for group in report.groups.iter().filter(|it| !it.has_members) {
+        let id = printable(&group.group);
+        lines.push(if group.delay_ms >= 0 {
+            format!(
+                "The group {id} may read again what it has read since {}.",
+                utc(now_ms - group.delay_ms)
+            )
+        } else {
+            format!("The group {id} has not got its last offsets, and may read records again.")
+        });
+    }
+    lines
+}
+
+fn utc(ms: i64) -> String {
+    let text = format_datetime("yyyy-MM-dd'T'HH:mm:ss'Z'", ms);
+    text.unwrap_or_else(|_| ms.to_string())
+}

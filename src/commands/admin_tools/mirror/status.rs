@@ -1,0 +1,195 @@
+//! `barnabas mirror status`: how far the mirrored topics and their groups are behind.
+
+use clap::Args;
+use serde_json::{Value, json};
+
+use super::arguments::TargetArgs;
+use crate::json_output::{non_empty, non_negative};
+use barnabas_base::text::printable;
+use barnabas_base::units;
+use barnabas_mirror::{Selection, mirrored_topics};
+use barnabas_protocol::mirror::{
+    Condition, GroupReport, LinkState, MirroredTopic, PartitionReport,
+};
+use barnabas_tool_support::columns::Align::{Left, Right};
+use barnabas_tool_support::columns::aligned;
+
+/// The partitions of one topic whose problems are printed.
+const NAMED_PARTITIONS_MAX: usize = 10;
+
+#[derive(Debug, Args)]
+pub(super) struct StatusArgs {
+    #[command(flatten)]
+    target: TargetArgs,
+    /// Show only these topics: regular expressions for whole names, separated by commas.
+    #[arg(
+        long,
+        alias = "topic",
+        value_name = "PATTERN,...",
+        value_delimiter = ','
+    )]
+    topics: Vec<String>,
+    /// Print JSON.
+    #[arg(long)]
+    json: bool,
+}
+
+pub(super) async fn run(args: &StatusArgs) -> Result<String, String> {
+    let chosen = Selection::new(&args.topics, &[])?;
+    let mut topics = mirrored_topics(&args.target.options()?).await?;
+    topics.retain(|it| chosen.contains(&it.name));
+    Ok(if args.json {
+        let topics = Vec::from_iter(topics.iter().map(topic_json));
+        format!("{:#}\n", json!({ "topics": topics }))
+    } else if topics.is_empty() {
+        "No topic is mirrored.\n".to_owned()
+    } else {
+        text(&topics)
+    })
+}
+
+fn text(topics: &[MirroredTopic]) -> String {
+    let header = |names: &[&str]| vec![Vec::from_iter(names.iter().map(|it| (*it).to_owned()))];
+    let mut topic_rows = header(&[
+        "TOPIC",
+        "STATE",
+        "RECORDS BEHIND",
+        "DELAY",
+        "SOURCE CLUSTER",
+    ]);
+    let mut group_rows = header(&["GROUP", "TOPIC", "RECORDS BEHIND", "DELAY", ""]);
+    let mut problems = Vec::new();
+    for topic in topics {
+        let report = &topic.report;
+        let records = (topic.report_age_ms >= 0).then(|| report.records_behind());
+        topic_rows.push(vec![
+            topic.name.clone(),
+            topic.condition().name().to_owned(),
+            records.map_or_else(|| "-".to_owned(), count),
+            delay(report.delay_ms),
+            printable(&topic.link.source.cluster_id),
+        ]);
+        group_rows.extend(report.groups.iter().map(|it| group_row(topic, it)));
+        problems.extend(problems_of(topic));
+    }
+    group_rows[1..].sort();
+    let mut blocks = vec![aligned(&[Left, Left, Right, Right, Left], &topic_rows)];
+    if group_rows.len() > 1 {
+        blocks.push(aligned(&[Left, Left, Right, Right, Left], &group_rows));
+    }
+    if topics
+        .iter()
+        .any(|it| it.condition() == Condition::NoMirror)
+    {
+        problems.push(
+            "No mirror reports on the topics in the state \"no mirror\", so more records may be \
+             missing. Start `barnabas mirror`."
+                .to_owned(),
+        );
+    }
+    blocks.extend(Some(problems).filter(|it| !it.is_empty()));
+    Vec::from_iter(blocks.iter().map(|it| it.join("\n"))).join("\n\n") + "\n"
+}
+
+fn group_row(topic: &MirroredTopic, group: &GroupReport) -> Vec<String> {
+    let remark = if group.has_members {
+        "has members here, so its offsets are not copied".to_owned()
+    } else {
+        printable(&group.problem)
+    };
+    let name = printable(&group.group);
+    vec![
+        name,
+        topic.name.clone(),
+        count(group.records),
+        delay(group.delay_ms),
+        remark,
+    ]
+}
+
+/// One sentence for each thing that is wrong with a topic.
+fn problems_of(topic: &MirroredTopic) -> Vec<String> {
+    let name = &topic.name;
+    let mut lines = Vec::new();
+    if topic.link.state == LinkState::Stopped {
+        lines.push(format!(
+            "{name}: its promotion is unfinished, and it takes no records. Repeat `barnabas mirror promote`"
+        ));
+    }
+    lines.extend(non_empty(&topic.report.problem).map(|why| format!("{name}: {why}")));
+    let mut of_partitions = Vec::new();
+    for it in &topic.report.partitions {
+        let partition = format!("{name}-{}", it.partition);
+        // An outage that the topic reports explains the errors of its partitions.
+        if !it.problem.is_empty() && (it.is_stopped || topic.report.problem.is_empty()) {
+            let verb = if it.is_stopped {
+                "has stopped"
+            } else {
+                "waits"
+            };
+            of_partitions.push(format!("{partition} {verb}: {}", it.problem));
+        }
+        if it.missed > 0 {
+            of_partitions.push(format!(
+                "{partition} has a gap: the source has deleted {} records before they were copied",
+                count(it.missed)
+            ));
+        }
+    }
+    let omitted = of_partitions.len().saturating_sub(NAMED_PARTITIONS_MAX);
+    lines.extend(of_partitions.into_iter().take(NAMED_PARTITIONS_MAX));
+    if omitted > 0 {
+        lines.push(format!("{name}: --json has {omitted} more such problems"));
+    }
+    lines.iter().map(|it| printable(it) + ".").collect()
+}
+
+pub(super) fn count(records: i64) -> String {
+    units::grouped(records as f64, 0)
+}
+
+pub(super) fn delay(ms: i64) -> String {
+    seconds(ms).map_or_else(|| "-".to_owned(), units::time)
+}
+
+fn seconds(ms: i64) -> Option<f64> {
+    (ms >= 0).then(|| ms as f64 / 1000.0)
+}
+
+fn topic_json(topic: &MirroredTopic) -> Value {
+    let report = &topic.report;
+    let is_reported = topic.report_age_ms >= 0;
+    json!({
+        "topic": topic.name,
+        "state": topic.condition().name(),
+        "source_cluster_id": topic.link.source.cluster_id,
+        "records_behind": is_reported.then(|| report.records_behind()),
+        "delay_seconds": seconds(report.delay_ms),
+        "missed_records": is_reported.then(|| report.missed()),
+        "report_age_seconds": seconds(topic.report_age_ms),
+        "problem": non_empty(&report.problem),
+        "partitions": Vec::from_iter(report.partitions.iter().map(partition_json)),
+        "groups": Vec::from_iter(report.groups.iter().map(group_json)),
+    })
+}
+
+fn partition_json(it: &PartitionReport) -> Value {
+    json!({
+        "partition": it.partition,
+        "copied_end": non_negative(it.copied_end),
+        "source_end": non_negative(it.source_end),
+        "missed_records": it.missed,
+        "is_stopped": it.is_stopped,
+        "problem": non_empty(&it.problem),
+    })
+}
+
+fn group_json(it: &GroupReport) -> Value {
+    json!({
+        "group": it.group,
+        "records_behind": it.records,
+        "delay_seconds": seconds(it.delay_ms),
+        "has_members": it.has_members,
+        "problem": non_empty(&it.problem),
+    })
+}
