@@ -118,9 +118,5 @@ pub fn wait_for_output(mirror: &RunningProgram, text: &str) {
 #[track_caller]
 pub fn stop(mirror: &RunningProgram) {
     mirror.signal(Signal::SIGTERM);
-    assert!(
-        mirror.wait_for_exit(LIMIT).success(),
-        "{}",
-        mirror.output()
-    );
+    assert!(mirror.wait_for_exit(LIMIT).success(), "{}", mirror.output());
 }

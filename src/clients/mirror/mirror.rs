@@ -83,7 +83,7 @@ impl Mirror {
         });
         let mut problems = find_hidden(topics, shared).await?;
         problems.extend(topics.find_obstacles(&chosen).await?);
-        if is_first {
+        if is_first && problems.is_empty() {
             problems.extend(find_refused_groups(topics, shared, &chosen).await?);
         }
         let check = |problems: &Problems| {

@@ -24,7 +24,7 @@ const LATEST_TIERED: i64 = -5;
 /// The target's topics must get no record for this long.
 const QUIET_TIME: Duration = Duration::from_secs(1);
 /// How long the leaders have to set their records aside.
-const PATIENCE: Duration = Duration::from_secs(300);
+const PATIENCE: Duration = Duration::from_secs(120);
 
 /// The plan of a change of the direction.
 pub struct Reversal {

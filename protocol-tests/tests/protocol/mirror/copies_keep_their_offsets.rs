@@ -127,8 +127,9 @@ fn topics_partitions_options_and_log_starts_are_followed() {
     let grown = CreatePartitionsTopic::default()
         .with_name(topic_name("shop-a"))
         .with_count(3);
-    let request =
-        CreatePartitionsRequest::default().with_topics(vec![grown.with_assignments(None)]);
+    let request = CreatePartitionsRequest::default()
+        .with_timeout_ms(60_000)
+        .with_topics(vec![grown.with_assignments(None)]);
     assert_eq!(source.call(3, &request).results[0].error_code, 0);
     source.end_offset("shop-a", 2);
     let mut to_third = produce("shop-a", -1, &[b"x", b"y"]);

@@ -88,7 +88,14 @@ fn each_missing_right_is_named_and_the_documented_ones_suffice() {
     sites
         .reversed()
         .expect(reverse, 1, &["this needs DELETE on the topic"]);
-    grant(&mut source, &["Allow Delete Topic t"]);
+    grant(
+        &mut source,
+        &[
+            "Allow Delete Topic t",
+            "Allow Alter Topic t",
+            "Allow Write Topic t",
+        ],
+    );
     sites
         .reversed()
         .expect(reverse, 0, &["Closed to producers"]);

@@ -1,5 +1,6 @@
 //! `barnabas mirror promote`, as planned and after a disaster.
 
+use nix::sys::signal::Signal;
 use protocol_tests::mirror::{stop, wait_for_output};
 use protocol_tests::skip_unless_barnabas;
 use protocol_tests::transactions::{
@@ -38,7 +39,7 @@ fn a_promoted_topic_belongs_to_its_producers_while_the_mirror_goes_on_with_other
     assert_eq!(stable_offset(&mut target, "g", "first"), Some(2));
     write(&mut source, "first", "late", 3..6);
     write(&mut source, "second", "a", 3..6);
-    mirror.signal(nix::sys::signal::Signal::SIGCONT);
+    mirror.signal(Signal::SIGCONT);
     assert_copied(&mut source, &mut target, "second");
     wait_for_output(&mirror, "the topic first is being promoted");
     assert_eq!(target.produce("first", -1, &[b"own"]), 3);

@@ -1,5 +1,7 @@
 //! Sources that lose records, targets that have their own, and outages.
 
+use kafka_protocol::messages::DeleteTopicsRequest;
+use nix::sys::signal::Signal;
 use protocol_tests::cluster::Cluster;
 use protocol_tests::log_dirs::copy_dir;
 use protocol_tests::mirror::{Sites, stop, wait_for_output};
@@ -7,6 +9,7 @@ use protocol_tests::ports::free_port;
 use protocol_tests::skip_unless_barnabas;
 use protocol_tests::topics::{delete_records, delete_topic};
 use protocol_tests::transactions::{TransactionVersion, TransactionalProducer, read_committed};
+use protocol_tests::wire::{list_offsets, topic_name};
 
 use super::pair::{Pair, SMALL, assert_copied, partition_count, records, wait_for_end, write};
 
@@ -38,7 +41,7 @@ fn a_truncated_source_stops_its_partition_even_after_it_has_grown_again() {
     let (mut source, _) = pair.connect();
     write(&mut source, "regrown", "other", 2..9);
     write(&mut source, "intact", "a", 2..4);
-    mirror.signal(nix::sys::signal::Signal::SIGCONT);
+    mirror.signal(Signal::SIGCONT);
     assert_copied(&mut source, &mut target, "intact");
     for topic in ["short", "regrown"] {
         pair.sites
@@ -76,8 +79,10 @@ fn a_source_that_was_created_again_stops_its_topic_until_the_copy_is_deleted() {
     );
     assert_eq!(records(&mut target, "t"), before);
 
-    let request = kafka_protocol::messages::DeleteTopicsRequest::default()
-        .with_topic_names(vec![protocol_tests::wire::topic_name("t")]);
+    // The topic is back too soon for `delete_topic`, which waits until it is gone.
+    let request = DeleteTopicsRequest::default()
+        .with_topic_names(vec![topic_name("t")])
+        .with_timeout_ms(60_000);
     assert_eq!(target.call(5, &request).responses[0].error_code, 0);
     assert_copied(&mut source, &mut target, "t");
 }
@@ -115,7 +120,7 @@ fn a_gap_is_reported_and_leaves_no_transaction_open() {
     );
     pair.sites
         .wait_for_status("emptied", |it| it["missed_records"] == 6);
-    let mut stable = protocol_tests::wire::list_offsets("t", 0, -1);
+    let mut stable = list_offsets("t", 0, -1);
     stable.isolation_level = 1;
     assert_eq!(target.call(7, &stable).topics[0].partitions[0].offset, 6);
     pair.sites.promote();

@@ -424,9 +424,11 @@ impl Partition {
     /// queues the background work that `effects` calls for.
     fn carry_out(&self, effects: Effects, mut leadership: MutexGuard<'_, Leadership>) {
         let high_watermark = leadership.high_watermark();
-        // Only a leader's high watermark is checked. That of a follower falls with a truncation.
+        // Only a leader's high watermark is checked. That of a follower falls with a truncation, and
+        // so does that of a leader which is held, and has served nobody in its epoch.
         if effects.high_watermark_moved
             && leadership.is_leading()
+            && self.hold.epoch() != Some(leadership.state().leader_epoch)
             && let Err(violation) = self.check_commit(high_watermark)
         {
             self.stop(violation);

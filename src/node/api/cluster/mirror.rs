@@ -80,7 +80,8 @@ fn authorize_change(ctx: &NodeContext, change: &LinkChange) -> Result<(), Refusa
     }
     // This deletes records, and lets a mirror end the transactions of this cluster's producers.
     ctx.authorize_on_cluster(Operation::Alter)?;
-    authorize(ctx, change.topic, &[Operation::Delete])
+    authorize(ctx, change.topic, &[Operation::Delete])?;
+    authorize_writer(ctx, change.topic)
 }
 
 /// Lists the mirrored topics and their groups that the client may describe.
