@@ -76,19 +76,19 @@ impl Partition {
             && mirror.is_some_and(|it| self.has_own_records(&it.link))
     }
 
-    /// Whether a producer has written to the partition before its first link.
+    /// Whether the log ends with records that a producer has written before its first link.
     fn has_own_records(&self, link: &Link) -> bool {
-        let log = self.reader();
         !link.is_return()
             && self.name.partition < link.first_partitions
-            && self.has_records_before(link.first_epoch, log.log_start_offset())
+            && self.last_epoch().is_some_and(|it| it < link.first_epoch)
+            && self.reader().size() > 0
     }
 
-    /// Whether the log has records at or after `offset` that were written before `epoch`.
-    fn has_records_before(&self, epoch: LeaderEpoch, offset: i64) -> bool {
+    /// The leader epoch of the last batch. Only that one is certain: a mirrored log has gaps, and the
+    /// list of epochs counts each gap to the epoch before it.
+    fn last_epoch(&self) -> Option<LeaderEpoch> {
         let log = self.reader();
-        let first = offset.max(log.log_start_offset());
-        first < log.log_end_offset() && log.epoch_at(first).is_some_and(|it| it < epoch)
+        log.epoch_at(log.log_end_offset() - 1)
     }
 
     /// The first offset that this partition has given up to become the copy of its former copy.
@@ -102,13 +102,13 @@ impl Partition {
         let Some((mirror, fork)) = role.mirror.as_deref().zip(self.fork(role)) else {
             return false;
         };
-        let first_epoch = mirror.link.first_epoch;
-        let log = self.reader();
-        // If retention has emptied the log, no record is left to show its epoch. But a mirror moves
-        // the end only by an append, which would have brought a later epoch.
-        let is_old_end =
-            fork < log.log_end_offset() && log.latest_epoch().is_none_or(|it| it < first_epoch);
-        is_old_end || self.has_records_before(first_epoch, fork)
+        // An empty log may not show its age. While the mirror copies, it is harmless to take it for
+        // an old one, since the mirror then moves its end again.
+        let epoch = self.last_epoch().or_else(|| self.reader().latest_epoch());
+        let is_old = epoch.map_or(mirror.link.state == LinkState::Copying, |it| {
+            it < mirror.link.first_epoch
+        });
+        is_old && fork < self.reader().log_end_offset()
     }
 
     /// Carries out an append of a mirror. Returns the leader epoch in which it did.
@@ -143,32 +143,42 @@ impl Partition {
         }
         let this = self.clone();
         let append = append.clone();
-        let write = move || {
-            if is_stopped {
-                return this.append_copies(Some(&role), |log| {
-                    let free = log.log_end_offset()..i64::MAX;
-                    Ok(log.abort_markers(free, epoch, clock::wall_ms()).into())
-                });
-            }
-            let producers = mirror.producer_map(this.topic_id);
-            let adopted = copies::adopt(&batches, epoch, |id| producers.map(id));
-            let adopted = adopted.ok_or(MirrorFault::Corrupt)?.into();
-            this.append_copies(Some(&role), |log| {
-                this.continuation(log, &append, adopted, epoch)
-            })
-        };
+        let write = move || this.write_mirrored(&role, &mirror, &append, &batches);
         self.run_blocking_write(write).await??;
         self.watch_open_transaction();
         Ok(epoch)
+    }
+
+    /// Blocks on disk I/O.
+    fn write_mirrored(
+        &self,
+        role: &LeaderAndIsr,
+        mirror: &MirrorConfig,
+        append: &Append,
+        batches: &[u8],
+    ) -> Result<(), MirrorFault> {
+        let epoch = role.leader_epoch;
+        if append.state == LinkState::Stopped {
+            return self.append_copies(Some(role), |log| {
+                let free = log.log_end_offset()..i64::MAX;
+                Ok(log.abort_markers(free, epoch, clock::wall_ms()).into())
+            });
+        }
+        let producers = mirror.producer_map(self.topic_id);
+        let adopted = copies::adopt(batches, epoch, |id| producers.map(id));
+        let adopted = adopted.ok_or(MirrorFault::Corrupt)?.into();
+        self.append_copies(Some(role), |log| {
+            self.continuation(log, role, append, adopted)
+        })
     }
 
     /// The batches that continue the locked log: those that it lacks, after what bridges a gap.
     fn continuation(
         &self,
         log: &Log,
+        role: &LeaderAndIsr,
         append: &Append,
         batches: Bytes,
-        epoch: LeaderEpoch,
     ) -> Result<Bytes, MirrorFault> {
         let end = log.log_end_offset();
         if end < append.after {
@@ -182,24 +192,34 @@ impl Partition {
             return Err(MirrorFault::Overlap(end));
         }
         self.count_copies(&new);
-        if !(end + 1..copies::OFFSET_MAX).contains(&append.log_start) {
+        let has_gap = (end + 1..copies::OFFSET_MAX).contains(&append.log_start);
+        let Some(resumption) = first_offset.or_else(|| has_gap.then_some(append.log_start)) else {
+            return Ok(new);
+        };
+        let epoch = role.leader_epoch;
+        let mut bridge = Vec::new();
+        if has_gap {
+            if end > 0 {
+                warn!(partition = %self.name, from = end, to = append.log_start, "the source of a mirror has deleted records before they were copied");
+            }
+            // The markers of the open transactions may be among the deleted records. All their
+            // records in this log are about to be deleted too, so it does no harm to abort them.
+            bridge = log.abort_markers(end..resumption, epoch, clock::wall_ms());
+        }
+        if bridge.is_empty() && end < resumption && self.fork(role).is_some_and(|it| end <= it) {
+            // Followers note where an epoch begins by its first batch. Without this one, a replica
+            // that is down could later keep its old records from the fork up to the next batch.
+            bridge = copies::empty_batch(end, epoch);
+        }
+        let last = AnyBatches::new(&bridge).flatten().last();
+        if new.is_empty() && last.is_none_or(|it| it.last_offset() + 1 < resumption) {
+            bridge.extend(copies::empty_batch(resumption - 1, epoch));
+        }
+        if bridge.is_empty() {
             return Ok(new);
         }
-        if end > 0 {
-            warn!(partition = %self.name, from = end, to = append.log_start, "the source of a mirror has deleted records before they were copied");
-        }
-
-        // The markers of the open transactions may be among the deleted records. All their records
-        // in this log are about to be deleted too, so it does no harm to abort them.
-        let resumption = first_offset.unwrap_or(append.log_start);
-        let mut bytes = log.abort_markers(end..resumption, epoch, clock::wall_ms());
-        let markers_end = AnyBatches::new(&bytes).flatten().last();
-        let markers_end = markers_end.map_or(end, |it| it.last_offset() + 1);
-        if first_offset.is_none() && markers_end < resumption {
-            bytes.extend(copies::empty_batch(resumption - 1, epoch));
-        }
-        bytes.extend_from_slice(&new);
-        Ok(bytes.into())
+        bridge.extend_from_slice(&new);
+        Ok(bridge.into())
     }
 
     fn count_copies(&self, batches: &[u8]) {

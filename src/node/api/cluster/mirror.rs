@@ -26,6 +26,7 @@ use barnabas_protocol::private_apis::{
     AlterMirrorsRequest, DescribeMirrorsRequest, MirrorOffsetsRequest, MirrorRecordsRequest,
     PrivateResponse, ReportMirrorsRequest,
 };
+use barnabas_protocol::refused_batches::TRY_AGAIN;
 use barnabas_replica::fault::PartitionFault;
 use barnabas_replica::partition::{MirrorFault, Partition, commit};
 use barnabas_security::acl::{Operation, Resource};
@@ -193,6 +194,13 @@ async fn append_batches(
     let replicas = &ctx.broker.replicas;
     let partition = replicas.hosted_partition(append.topic, append.partition);
     let partition = partition.map_err(|fault| refusal(fault.into()))?;
+    if !batches.is_empty() {
+        // The partition keeps the state of each producer in these batches.
+        memory::expect_growth(batches.len());
+        if ctx.is_memory_scarce() {
+            ctx.admit_producer(partition.producer_count().await, TRY_AGAIN)?;
+        }
+    }
     let epoch = partition.append_mirrored(append, batches).await;
     Ok((partition, epoch.map_err(refusal)?))
 }
