@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use futures_util::future::{join, join_all};
 use kafka_protocol::messages::FetchResponse;
@@ -13,7 +13,7 @@ use kafka_protocol::messages::FetchResponse;
 use crate::copies::{Copies, Key, Shared};
 use crate::progress::{Delivery, Fetched, News, Progress};
 use crate::session::{Session, Wanted};
-use crate::side::open;
+use crate::side::{POSITIONS_PER_REQUEST, open};
 use barnabas_admin::{Admin, Outcome, Partition};
 use barnabas_base::TopicId;
 use barnabas_base::logging::{error, warn};
@@ -28,6 +28,9 @@ const LOGGER: &str = "barnabas::mirror";
 const ALL_RESPONSES_BYTES: usize = 12 << 20;
 const RESPONSE_BYTES_MIN: usize = 1 << 20;
 const RESPONSE_BYTES_MAX: usize = 8 << 20;
+/// After a failed write, responses are made smaller for this time, but not smaller than this.
+const REDUCED_TIME: Duration = Duration::from_secs(60);
+const REDUCED_BYTES_MIN: usize = 256 << 10;
 /// How long the source holds a request while it has no records.
 const FETCH_WAIT_MS: i32 = 500;
 /// The pause after a small response. It makes the next one larger, which spares both sides work.
@@ -54,6 +57,12 @@ struct Round {
     appends: BTreeMap<i32, Vec<(Append, Parcel)>>,
 }
 
+/// A failed write.
+struct Unwritten {
+    /// The size of its batches, if the broker has closed the connection; otherwise 0.
+    refused_bytes: usize,
+}
+
 /// The connection to the source's broker.
 struct Reader {
     shared: Arc<Shared>,
@@ -61,6 +70,8 @@ struct Reader {
     connection: Option<Connection>,
     session: Session,
     was_small: bool,
+    /// A lower limit for responses, and when it ends.
+    reduced: Option<(usize, Instant)>,
 }
 
 /// Copies the partitions that a broker of the source leads, until it is no longer listed.
@@ -71,6 +82,7 @@ pub(crate) async fn copy_from(shared: Arc<Shared>, broker: i32) -> i32 {
         connection: None,
         session: Session::default(),
         was_small: false,
+        reduced: None,
     };
     let mut writers = BTreeMap::new();
     let mut parcels = Vec::new();
@@ -98,7 +110,12 @@ pub(crate) async fn copy_from(shared: Arc<Shared>, broker: i32) -> i32 {
             reader.fetch(&address, round.fetches, may_wait).await
         };
         let (connections, fetched) = join(writes, read).await;
-        writers.extend(connections.into_iter().flatten());
+        for written in connections {
+            match written {
+                Ok((leader, writer)) => drop(writers.insert(leader, writer)),
+                Err(Unwritten { refused_bytes }) => reader.reduce_below(refused_bytes),
+            }
+        }
         parcels = fetched;
     }
 }
@@ -108,12 +125,17 @@ fn plan(copies: &mut Copies, broker: i32, parcels: Vec<Parcel>) -> Round {
     let now_ms = clock::wall_ms();
     let mut parcels = BTreeMap::from_iter(parcels.into_iter().map(|it| (it.key, it)));
     let mut round = Round::default();
+    let mut positions = 0;
     for (id, topic) in copies.topics.iter_mut().filter(|it| it.1.stop.is_none()) {
         for (index, progress) in (0..).zip(&mut topic.partitions) {
             let is_due = progress.source.broker == Some(broker) && progress.is_due(now_ms);
             let Some(leader) = progress.target.broker.filter(|_| is_due) else {
                 continue;
             };
+            positions += usize::from(progress.needs_position());
+            if progress.needs_position() && positions > POSITIONS_PER_REQUEST {
+                continue;
+            }
             let key = (*id, index);
             let attempt = progress.attempt;
             let parcel = parcels.remove(&key).filter(|it| it.attempt == attempt);
@@ -165,7 +187,8 @@ async fn write(
     leader: i32,
     writer: Option<Admin<Connection>>,
     appends: Vec<(Append, Parcel)>,
-) -> Option<(i32, Admin<Connection>)> {
+) -> Result<(i32, Admin<Connection>), Unwritten> {
+    let bytes = appends.iter().map(|it| it.1.delivery.batches.len()).sum();
     let sent = Vec::from_iter(
         appends
             .iter()
@@ -184,7 +207,13 @@ async fn write(
         let positions = writer.mirror_records_at(Target::Any, appends).await?;
         Ok::<_, ClientError>((writer, positions))
     };
-    match exchange.await {
+    // A frozen broker must not hold up the other partitions for longer than it is listed.
+    let exchanged = tokio::select! {
+        biased;
+        exchanged = exchange => exchanged,
+        () = wait_until_unlisted(shared, leader) => Err(ClientError::UnknownBroker { node_id: leader }),
+    };
+    match exchanged {
         Ok((writer, positions)) => {
             let mut copies = shared.copies.lock();
             for ((key, attempt, end), position) in sent.into_iter().zip(positions) {
@@ -193,13 +222,25 @@ async fn write(
                     log(topic, key.1, news);
                 }
             }
-            Some((leader, writer))
+            Ok((leader, writer))
         }
         Err(why) => {
+            let is_closed = matches!(why, ClientError::Disconnected { .. });
             let why = format!("broker {leader} of the target cannot be written: {why}");
             fail_all(shared, sent.iter().map(|it| (it.0, it.1)), &why);
-            None
+            let refused_bytes = if is_closed { bytes } else { 0 };
+            Err(Unwritten { refused_bytes })
         }
+    }
+}
+
+async fn wait_until_unlisted(shared: &Shared, broker: i32) {
+    loop {
+        let changed = shared.new_metadata.notified();
+        if !shared.copies.lock().target_brokers.contains_key(&broker) {
+            return;
+        }
+        changed.await;
     }
 }
 
@@ -375,7 +416,18 @@ impl Reader {
         let bytes = (ALL_RESPONSES_BYTES / brokers).clamp(RESPONSE_BYTES_MIN, RESPONSE_BYTES_MAX);
         let rate = self.shared.settings.bytes_per_second.unwrap_or(u64::MAX);
         let allowed = usize::try_from(rate / 4).unwrap_or(usize::MAX) / brokers;
-        bytes.min(allowed.max(1))
+        let reduced = self.reduced.filter(|(_, until)| clock::now() < *until);
+        bytes
+            .min(allowed.max(1))
+            .min(reduced.map_or(bytes, |it| it.0))
+    }
+
+    /// A broker closes the connection after a request beyond `socket.request.max.bytes`, or beyond
+    /// what a small node allows. It may also just have stopped, which is why the limit ends.
+    fn reduce_below(&mut self, refused_bytes: usize) {
+        if refused_bytes / 2 >= REDUCED_BYTES_MIN {
+            self.reduced = Some((refused_bytes / 2, clock::now() + REDUCED_TIME));
+        }
     }
 
     async fn wait_for_turn(&self, may_linger: bool) {

@@ -10,8 +10,9 @@ use crate::promotion::{Promotion, ask_leaders};
 use crate::settings::Selection;
 use crate::side::Side;
 use barnabas_admin::Partition;
+use barnabas_admin::groups::GroupFilter;
 use barnabas_client::consumer::search::Fetched;
-use barnabas_client::{ClusterOptions, LATEST, Retries};
+use barnabas_client::{ClientError, ClusterOptions, LATEST, Retries};
 use barnabas_os::clock;
 use barnabas_protocol::error::ErrorCode;
 use barnabas_protocol::mirror::{GroupOffsets, MirroredTopic, Position};
@@ -141,10 +142,22 @@ impl PlannedMove {
     /// An idle consumer commits nothing new, but would go on at the source while its group moves.
     async fn check_members(&mut self, state: &SourceState) -> Result<(), String> {
         let mut problems = Problems::new();
-        for id in BTreeSet::from_iter(state.offsets.keys().map(|it| &it.0)) {
-            // A group of another kind, such as a streams group, is judged only by its commits.
-            let Ok(group) = self.source.admin.describe_group(id).await else {
-                continue;
+        let listed = self.source.admin.list_groups(GroupFilter::default()).await;
+        let mut listed = listed.map_err(|why| self.source.failure(&why))?;
+        // A group of another kind, such as a streams group, is judged only by its commits.
+        listed.retain(|it| it.protocol_type == "consumer" && it.state != "Empty");
+        for id in listed
+            .iter()
+            .map(|it| &it.id)
+            .filter(|it| self.groups.contains(it))
+        {
+            let group = match self.source.admin.describe_group(id).await {
+                Ok(group) => group,
+                Err(ClientError::Refused {
+                    code: ErrorCode::GroupIdNotFound,
+                    ..
+                }) => continue,
+                Err(why) => return Err(self.source.failure(&why)),
             };
             let assigned = group.members.iter().flat_map(|it| &it.assignment);
             for (topic, _) in assigned.filter(|it| state.ends.contains_key(*it)) {

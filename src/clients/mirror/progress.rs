@@ -20,8 +20,9 @@ use barnabas_protocol::mirror::{Fingerprint, PartitionReport, Position};
 use barnabas_protocol::records::any_batch::AnyBatches;
 use barnabas_protocol::records::copies::{bytes_below, fingerprint_at};
 
-/// The pause after an error.
+/// The pause after an error. It doubles with each further one, up to the maximum.
 const RETRY_MS: i64 = 250;
+const RETRY_MAX_MS: i64 = 4000;
 /// The pause after which a stopped partition is compared again. Its source may have been repaired.
 const RECHECK_MS: i64 = 10_000;
 
@@ -45,6 +46,7 @@ pub(crate) struct Progress {
     pub(crate) attempt: u32,
     stage: Stage,
     paused_until_ms: i64,
+    next_pause_ms: i64,
     /// The end of the batches that the target has, or that are on their way to it.
     next: i64,
     target_start: i64,
@@ -104,6 +106,7 @@ impl Default for Progress {
             attempt: 0,
             stage: Stage::Locating,
             paused_until_ms: i64::MIN,
+            next_pause_ms: RETRY_MS,
             next: 0,
             target_start: 0,
             copied_end: -1,
@@ -137,13 +140,17 @@ impl Progress {
         }
     }
 
+    pub(crate) fn needs_position(&self) -> bool {
+        self.stage == Stage::Locating
+    }
+
     pub(crate) fn needs_source_start(&self) -> bool {
         matches!(self.stage, Stage::OutOfRange(_))
     }
 
     /// The request that the target needs while no batches are on their way.
     pub(crate) fn delivery_without_batches(&mut self) -> Option<Delivery> {
-        if self.stage == Stage::Locating {
+        if self.needs_position() {
             return Some(Delivery {
                 wants_last_record: true,
                 ..Delivery::default()
@@ -184,6 +191,7 @@ impl Progress {
             (self.source, self.target) = leaders;
             self.begin_again();
             self.paused_until_ms = i64::MIN;
+            self.next_pause_ms = RETRY_MS;
         }
     }
 
@@ -196,8 +204,11 @@ impl Progress {
         } else if position.log_end < end {
             // The target has lost batches that were not committed yet.
             self.begin_again();
-        } else if let Some(goal) = self.goal.take_if(|it| it.end <= position.high_watermark) {
-            self.complete_at_ms = Some(goal.seen_ms);
+        } else {
+            self.recovered();
+            if let Some(goal) = self.goal.take_if(|it| it.end <= position.high_watermark) {
+                self.complete_at_ms = Some(goal.seen_ms);
+            }
         }
     }
 
@@ -244,12 +255,12 @@ impl Progress {
             self.pause(RECHECK_MS, now_ms);
             return Ok(None);
         }
-        self.problem.clear();
         // A start beyond the requested offset is from a later moment than the batches.
         let offset = self.next.max(self.source_start);
         self.source_start = self.source_start.max(fetched.log_start.min(offset));
         let new = batches.slice(bytes_below(&batches, self.next)..);
         let Some(last) = AnyBatches::new(&new).flatten().last() else {
+            self.recovered();
             return Ok(None);
         };
         let header = last.header(self.next);
@@ -310,7 +321,15 @@ impl Progress {
         if !self.is_stopped {
             why.clone_into(&mut self.problem);
         }
-        self.pause(RETRY_MS, now_ms);
+        self.pause(self.next_pause_ms, now_ms);
+        self.next_pause_ms = (self.next_pause_ms * 2).min(RETRY_MAX_MS);
+    }
+
+    fn recovered(&mut self) {
+        if !self.is_stopped {
+            self.problem.clear();
+            self.next_pause_ms = RETRY_MS;
+        }
     }
 
     /// Stops the partition until the source shows the last record of the copy again.

@@ -10,7 +10,7 @@ use bytes::Bytes;
 use crate::planned_move::{PlannedMove, SourceState};
 use crate::problems::{Problems, fail_on, refused};
 use crate::settings::Selection;
-use crate::side::Side;
+use crate::side::{POSITIONS_PER_REQUEST, Side};
 use barnabas_admin::{Attempts, Partition};
 use barnabas_client::{ClusterOptions, Retries, Target};
 use barnabas_protocol::error::ErrorCode;
@@ -241,7 +241,11 @@ pub(crate) async fn ask_leaders(
             }
         }
         let mut is_denied = false;
-        for (leader, asked) in by_leader {
+        let requests = by_leader.iter().flat_map(|(leader, all)| {
+            all.chunks(POSITIONS_PER_REQUEST)
+                .map(|part| (*leader, part.to_vec()))
+        });
+        for (leader, asked) in Vec::from_iter(requests) {
             let appends = Vec::from_iter(asked.iter().map(|it| (it.1.clone(), Bytes::new())));
             let outcomes = match leader {
                 Some(id) => {

@@ -77,21 +77,26 @@ impl Selection {
 }
 
 fn compile(texts: &[String]) -> Result<Arc<[Pattern]>, String> {
-    let pattern = |text: &String| {
-        let text = text.trim().to_owned();
+    texts.iter().map(|it| Pattern::compile(it.trim())).collect()
+}
+
+impl Pattern {
+    fn compile(text: &str) -> Result<Self, String> {
         if text.is_empty() {
             return Err("a pattern is empty".to_owned());
         }
-        match TopicRegex::compile(&text) {
-            Ok(regex) => Ok(Pattern { text, regex }),
-            Err(why) if text.starts_with('*') => Err(format!(
-                "{text} is no regular expression ({}); write .* for any text",
-                why.0
-            )),
-            Err(why) => Err(format!("{text} is no regular expression ({})", why.0)),
-        }
-    };
-    texts.iter().map(pattern).collect()
+        let advice = if text.starts_with('*') {
+            "; write .* for any text"
+        } else {
+            ""
+        };
+        let regex = TopicRegex::compile(text);
+        Ok(Self {
+            regex: regex
+                .map_err(|why| format!("{text} is no regular expression ({}){advice}", why.0))?,
+            text: text.to_owned(),
+        })
+    }
 }
 
 #[cfg(test)]

@@ -18,7 +18,9 @@ use barnabas_protocol::mirror::{MirroredTopic, Source};
 use barnabas_protocol::records::copies::bytes_below;
 
 /// A call is repeated for at most this long, so that one dead broker holds up little else.
-const API_TIMEOUT: Duration = Duration::from_secs(10);
+const API_TIMEOUT: Duration = Duration::from_secs(12);
+/// The most partitions whose last records one request asks for. The leader may need its disk for each.
+pub(crate) const POSITIONS_PER_REQUEST: usize = 500;
 /// The limits for reading one batch of each of many partitions.
 const PROBE_LIMITS: FetchLimits = FetchLimits {
     response_bytes: 8 << 20,
@@ -65,31 +67,32 @@ impl Leader {
 
 impl Side {
     pub(crate) async fn source(options: &ClusterOptions) -> Result<Self, String> {
-        Self::connect("the source", options).await
+        Self::connect("the source", "--source-config", options).await
     }
 
     /// Connects, and fails unless the cluster can take copies.
     pub(crate) async fn target(options: &ClusterOptions) -> Result<Self, String> {
-        let mut target = Self::connect("the target", options).await?;
+        let mut target = Self::connect("the target", "--command-config", options).await?;
         target.check_for_barnabas().await?;
         Ok(target)
     }
 
-    async fn connect(name: &'static str, options: &ClusterOptions) -> Result<Self, String> {
+    /// `file_option` is the option of the command that names the client properties of this side.
+    async fn connect(
+        name: &'static str,
+        file_option: &str,
+        options: &ClusterOptions,
+    ) -> Result<Self, String> {
         let options = ClusterOptions {
+            // These requests carry few records. A frozen broker should not delay the news of its end.
+            request_timeout: options.request_timeout / 3,
             api_timeout: options.api_timeout.min(API_TIMEOUT),
             ..options.clone()
         };
         let failed = |why: ClientError| {
-            let advice = why.with_advice();
-            let advice = match name {
-                "the source" => advice.replace("--command-config", "--source-config"),
-                _ => advice,
-            };
-            format!(
-                "{name} at {} cannot be reached: {advice}",
-                options.bootstrap_servers
-            )
+            let servers = &options.bootstrap_servers;
+            let advice = why.with_advice().replace("--command-config", file_option);
+            format!("{name} at {servers} cannot be reached: {advice}")
         };
         let cluster = Cluster::connect(options.clone()).await.map_err(failed)?;
         let admin = Admin::new(Cluster::connect(options.clone()).await.map_err(failed)?);

@@ -8,14 +8,14 @@ use crate::options::WantedOptions;
 use crate::problems::{Problems, refused};
 use crate::progress::Progress;
 use crate::side::{Leader, Side};
+use barnabas_admin::Mode;
 use barnabas_admin::configs::{ConfigChange, Entry, Keys, Resource};
 use barnabas_admin::records::FetchLimits;
 use barnabas_admin::topics::{NewPartitions, NewTopic, OverQuota};
-use barnabas_admin::{Mode, Outcome};
 use barnabas_base::TopicId;
 use barnabas_base::logging::info;
 use barnabas_client::{LATEST, Target};
-use barnabas_protocol::error::ErrorCode;
+use barnabas_protocol::error::{ErrorCode, Refusal};
 use barnabas_protocol::mirror::{LinkAction, LinkChange, LinkState, MirroredTopic, Source};
 
 const LOGGER: &str = "barnabas::mirror";
@@ -101,6 +101,7 @@ impl TopicKeeper {
         let mut problems = self.find_unreadable(names).await?;
         let mut unlinked = Vec::new();
         for name in names {
+            let original = &self.source.layout.topics[name];
             let present = self.target.layout.topics.get(name);
             match self.links.get(name).map(|it| &it.link) {
                 Some(link) if link.source.cluster_id != self.source.layout.cluster_id => {
@@ -108,8 +109,13 @@ impl TopicKeeper {
                     let why = format!("the target has it as a copy from another cluster, {id}");
                     problems.insert(name.clone(), why);
                 }
-                None if present.is_some_and(|it| it.id == self.source.layout.topics[name].id) => {
+                None if present.is_some_and(|it| it.id == original.id) => {
                     let why = "both sides have it with the same id: are they the same cluster?";
+                    problems.insert(name.clone(), why.to_owned());
+                }
+                None if present.is_some_and(|it| it.leaders.len() > original.leaders.len()) => {
+                    let why = "the target has a topic of this name with more partitions, in which keys \
+                               would change their places. Delete that one";
                     problems.insert(name.clone(), why.to_owned());
                 }
                 None => unlinked.extend(self.target.layout.partitions_of(name)),
@@ -120,8 +126,12 @@ impl TopicKeeper {
             return Ok(problems);
         }
         let ends = self.target.admin.list_offsets(&unlinked, LATEST).await;
-        for ((name, _), end) in ends.map_err(|why| self.target.failure(&why))? {
+        let ends = ends.map_err(|why| self.target.failure(&why))?;
+        // The records may be from another mirror, which has linked the topic meanwhile.
+        self.links = self.target.links().await?;
+        for ((name, _), end) in ends {
             let why = match end {
+                _ if self.links.contains_key(&name) => continue,
                 Ok(0) => continue,
                 Ok(_) => "the target has a topic of this name with records of its own. Delete \
                           that one, or leave it out with --exclude-topics. If the source is its \
@@ -175,6 +185,8 @@ impl TopicKeeper {
             let problem = self.stop_of(topic).or(mismatch);
             problems.extend(problem.map(|why| (topic.name.clone(), why)));
         }
+        let linked = BTreeSet::from_iter(self.linked(shared).map(|it| it.name.clone()));
+        self.refused.retain(|name, _| !linked.contains(name));
         problems.extend(self.refused.clone());
         Ok(problems)
     }
@@ -449,17 +461,16 @@ pub(crate) async fn options_of(
 ) -> Result<Vec<Result<Vec<Entry>, String>>, String> {
     let resources = Vec::from_iter(names.iter().map(Resource::topic));
     let described = side.admin.describe_configs(&resources, Keys::All).await;
-    let explain = |outcome: Outcome<Vec<Entry>>| {
-        outcome.map_err(|why| match why.code {
-            ErrorCode::TopicAuthorizationFailed => {
-                format!("the mirror needs DescribeConfigs on it at {}", side.name)
-            }
-            _ => refused(
-                &format!("its options cannot be read at {}", side.name),
-                &why,
-            ),
-        })
-    };
-    let described = described.map_err(|why| side.failure(&why))?;
-    Ok(described.into_iter().map(explain).collect())
+    let described = described.map_err(|why| side.failure(&why))?.into_iter();
+    Ok(described
+        .map(|it| it.map_err(|why| unreadable_options(side, &why)))
+        .collect())
+}
+
+fn unreadable_options(side: &Side, why: &Refusal) -> String {
+    if why.code == ErrorCode::TopicAuthorizationFailed {
+        format!("the mirror needs DescribeConfigs on it at {}", side.name)
+    } else {
+        refused(&format!("its options cannot be read at {}", side.name), why)
+    }
 }

@@ -62,6 +62,8 @@ mod log_comparison;
 #[cfg(test)]
 mod log_comparison_test;
 mod mirrors;
+#[cfg(test)]
+mod mirrors_test;
 mod own_topics;
 mod partition_change;
 mod partitions;

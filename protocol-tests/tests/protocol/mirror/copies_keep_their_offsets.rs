@@ -220,3 +220,16 @@ fn the_rate_is_limited() {
     wait_for_end(&mut target, "t", 30);
     assert!(started.elapsed() > Duration::from_millis(1700));
 }
+
+#[test]
+fn a_target_that_takes_only_small_requests_gets_such() {
+    skip_unless_barnabas!();
+    let pair = Pair::start_with(&[], &[("socket.request.max.bytes", "1500000")]);
+    let (mut source, mut target) = pair.connect();
+    source.create_topic("t", 1);
+    for _ in 0..10 {
+        source.produce("t", -1, &[&vec![0; 500_000]]);
+    }
+    let _mirror = pair.sites.start("--topics t");
+    wait_for_end(&mut target, "t", 10);
+}
