@@ -273,7 +273,7 @@ impl Reader {
         }
     }
 
-    async fn find_starts(&mut self, address: &HostAndPort, starts: Vec<(Key, u32, Partition)>) {
+    async fn find_starts(&self, address: &HostAndPort, starts: Vec<(Key, u32, Partition)>) {
         if starts.is_empty() {
             return;
         }
