@@ -3,6 +3,7 @@
 
 use std::collections::BTreeSet;
 
+use kafka_protocol::messages::find_coordinator_response::Coordinator;
 use kafka_protocol::messages::{FindCoordinatorRequest, FindCoordinatorResponse};
 
 use super::outcome::{check, only};
@@ -11,6 +12,9 @@ use super::transport::{Node, Transport};
 use barnabas_client::names::string;
 use barnabas_client::{Callable, ClientError, Cluster, Connection, EndpointType, Retries, Target};
 use barnabas_protocol::error::ErrorCode;
+
+/// FindCoordinator has one key up to this version, and a list from Kafka 3.0 on (KIP-699).
+const NEWEST_WITH_ONE_KEY: i16 = 3;
 
 /// The client of one cluster. The modules of this crate add its calls.
 #[derive(Debug)]
@@ -193,15 +197,22 @@ impl<T: Transport> Admin<T> {
             Key::Group(id) => (0, id, "groupId", "GROUP"),
             Key::Transaction(id) => (1, id, "transactionalId", "TRANSACTION"),
         };
-        let request = FindCoordinatorRequest::default()
-            .with_key_type(key_type)
-            .with_coordinator_keys(vec![string(id)]);
+        let request = FindCoordinatorRequest::default().with_key_type(key_type);
         let code_of = |it: &FindCoordinatorResponse| {
             let found = it.coordinators.first();
             found.map_or(it.error_code, |found| found.error_code)
         };
-        let called = self.call_as(Role::Coordinator, Target::Any, &request, i16::MAX, code_of);
-        let response = called.await?;
+        let role = Role::Coordinator;
+        let batched = request.clone().with_coordinator_keys(vec![string(id)]);
+        let called = self.call_as(role, Target::Any, &batched, i16::MAX, code_of);
+        let response = match called.await {
+            Err(error) if error.is_unsupported() => {
+                let single = request.with_key(string(id));
+                let called = self.call_as(role, Target::Any, &single, NEWEST_WITH_ONE_KEY, code_of);
+                with_listed_coordinator(called.await?)
+            }
+            response => response?,
+        };
         let code = code_of(&response);
         let denials = [
             ErrorCode::GroupAuthorizationFailed.code(),
@@ -223,6 +234,14 @@ impl Admin<Connection> {
     pub fn is_closed(&mut self) -> bool {
         self.transport.is_closed()
     }
+}
+
+/// Gives the response for one key the form of later versions.
+fn with_listed_coordinator(response: FindCoordinatorResponse) -> FindCoordinatorResponse {
+    let found = Coordinator::default()
+        .with_error_code(response.error_code)
+        .with_node_id(response.node_id);
+    response.with_coordinators(vec![found])
 }
 
 /// Whether a failure is temporary, so that the request should be repeated. `sent` is the error code

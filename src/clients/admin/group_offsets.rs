@@ -10,11 +10,16 @@ use kafka_protocol::messages::offset_delete_request::{
     OffsetDeleteRequestPartition, OffsetDeleteRequestTopic,
 };
 use kafka_protocol::messages::offset_fetch_request::OffsetFetchRequestGroup;
-use kafka_protocol::messages::offset_fetch_response::OffsetFetchResponseGroup;
-use kafka_protocol::messages::{OffsetCommitRequest, OffsetDeleteRequest, OffsetFetchRequest};
+use kafka_protocol::messages::offset_fetch_response::{
+    OffsetFetchResponseGroup, OffsetFetchResponsePartition, OffsetFetchResponsePartitions,
+    OffsetFetchResponseTopics,
+};
+use kafka_protocol::messages::{
+    OffsetCommitRequest, OffsetDeleteRequest, OffsetFetchRequest, OffsetFetchResponse,
+};
 use kafka_protocol::protocol::StrBytes;
 
-use super::client::Admin;
+use super::client::{Admin, Key};
 use super::groups::{NEWEST_WITH_NAMES, group_id};
 use super::outcome::{Outcome, Results, complete, first_error, in_order, only, outcome, refused};
 use super::partitions::{Partition, by_topic};
@@ -24,6 +29,9 @@ pub use barnabas_client::NextOffset;
 use barnabas_client::{ClientError, Target};
 use barnabas_protocol::tags::{self, OFFSET_HISTORY};
 use barnabas_protocol::unread::OffsetHistory;
+
+/// OffsetFetch has one group up to this version, and a list from Kafka 3.0 on (KIP-709).
+const NEWEST_WITH_ONE_GROUP: i16 = 7;
 
 /// A committed offset with its history, which is empty unless it was requested from Barnabas.
 #[derive(Clone)]
@@ -43,13 +51,23 @@ impl<T: Transport> Admin<T> {
         let called = self.call_group(id, &request, |it| {
             first_error(it.groups.iter().map(|it| it.error_code))
         });
-        let offsets = committed(&only(called.await?.groups)?).map_err(refused)?;
+        let group = match called.await {
+            Err(error) if error.is_unsupported() => {
+                let request = single_fetch_request(id);
+                let newest = NEWEST_WITH_ONE_GROUP;
+                let called =
+                    self.call_coordinator(Key::Group(id), &request, newest, |it| it.error_code);
+                single_group(id, called.await?.1)
+            }
+            response => only(response?.groups)?,
+        };
+        let offsets = committed(&group).map_err(refused)?;
         let offsets = offsets.into_iter();
         Ok(offsets.map(|(at, it)| (at, it.map(|it| it.next))).collect())
     }
 
     /// The same with histories for several groups, with one request to the broker that has listed
-    /// them.
+    /// them. A broker before Kafka 3.0 gets one request for each group.
     pub async fn committed_offsets_at(
         &mut self,
         coordinator: Target,
@@ -66,11 +84,29 @@ impl<T: Transport> Admin<T> {
                 .insert(OFFSET_HISTORY, Bytes::new());
         }
         let called = self.call_as(role, coordinator, &request, NEWEST_WITH_NAMES, |_| 0);
-        let groups = called.await?.groups;
+        let groups = match called.await {
+            Err(error) if error.is_unsupported() => self.fetch_each_group(coordinator, ids).await?,
+            response => response?.groups,
+        };
         let results = groups
             .iter()
             .map(|it| (it.group_id.as_str(), committed(it)));
         Ok(in_order(ids.iter().copied(), results))
+    }
+
+    async fn fetch_each_group(
+        &mut self,
+        coordinator: Target,
+        ids: &[&str],
+    ) -> Result<Vec<OffsetFetchResponseGroup>, ClientError> {
+        let role = Role::Coordinator;
+        let mut groups = Vec::new();
+        for id in ids {
+            let request = single_fetch_request(id);
+            let called = self.call_as(role, coordinator, &request, NEWEST_WITH_ONE_GROUP, |_| 0);
+            groups.push(single_group(id, called.await?));
+        }
+        Ok(groups)
     }
 
     /// Commits offsets for a group without members.
@@ -145,6 +181,33 @@ fn fetch_request(ids: &[&str]) -> OffsetFetchRequest {
             .with_topics(None)
     });
     OffsetFetchRequest::default().with_groups(groups.collect())
+}
+
+fn single_fetch_request(id: &str) -> OffsetFetchRequest {
+    OffsetFetchRequest::default()
+        .with_group_id(group_id(id))
+        .with_topics(None)
+}
+
+/// Gives the response for one group the form of later versions.
+fn single_group(id: &str, response: OffsetFetchResponse) -> OffsetFetchResponseGroup {
+    let partition = |it: OffsetFetchResponsePartition| {
+        OffsetFetchResponsePartitions::default()
+            .with_partition_index(it.partition_index)
+            .with_committed_offset(it.committed_offset)
+            .with_committed_leader_epoch(it.committed_leader_epoch)
+            .with_metadata(it.metadata)
+            .with_error_code(it.error_code)
+    };
+    let topics = response.topics.into_iter().map(|topic| {
+        OffsetFetchResponseTopics::default()
+            .with_name(topic.name)
+            .with_partitions(topic.partitions.into_iter().map(partition).collect())
+    });
+    OffsetFetchResponseGroup::default()
+        .with_group_id(group_id(id))
+        .with_error_code(response.error_code)
+        .with_topics(topics.collect())
 }
 
 fn committed(group: &OffsetFetchResponseGroup) -> Outcome<Results<CommittedOffset>> {

@@ -430,7 +430,8 @@ impl Connection {
         let client_id = self.client_id.clone();
         let encoded = call.encode(version, self.correlation_id, client_id, &mut frame);
         // Requests are built for the versions of Kafka 3.0 and later. An older broker may only know
-        // versions that lack one of their fields.
+        // versions that lack one of their fields. Nothing has been sent then, so the caller can try
+        // the older form of the request.
         encoded.map_err(|_| self.unsupported(call.api_key()))?;
         let size = i32::try_from(frame.len() - SIZE_LEN)
             .map_err(|_| self.disconnected(io::ErrorKind::InvalidInput.into()))?;

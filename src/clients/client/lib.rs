@@ -1,5 +1,5 @@
 //! This process as a client of brokers: it connects, negotiates versions and sends requests. Brokers
-//! must run Kafka 3.0 or later.
+//! must run Kafka 3.0 or later, except that the calls of the mirror also work with 2.8.
 //!
 //! - `connection`: one connection to one broker.
 //! - `security`: its TLS and SASL.
