@@ -3,6 +3,7 @@
 
 use crate::exception::Exception;
 use crate::registry_client::RegistryClient;
+use crate::session::PASSWORD_FILE;
 use barnabas_base::logging::warn;
 use barnabas_config::broker::{find_option, is_known_outside_table};
 
@@ -189,6 +190,7 @@ pub(crate) fn check(client: ClientKind, given: &[(&str, &str)]) -> Result<(), Ex
 /// brokers, and one tool reads a broker's configuration file.
 fn is_of_connection_or_node(name: &str) -> bool {
     name == "sasl.mechanism"
+        || name == PASSWORD_FILE
         || find_option(name).is_some()
         || is_known_outside_table(name)
         || RegistryClient::has_property(name)
