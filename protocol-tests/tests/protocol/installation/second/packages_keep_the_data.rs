@@ -8,8 +8,9 @@ use nix::sys::signal::Signal;
 use protocol_tests::broker::binary;
 use protocol_tests::installation::tools_dir;
 use protocol_tests::log_dirs::utf8;
+use protocol_tests::page::Page;
 use protocol_tests::process::{Output, RunningProgram, run};
-use protocol_tests::wait::LIMIT;
+use protocol_tests::wait::{LIMIT, wait_until};
 use protocol_tests::{skip, skip_unless_barnabas};
 use tempfile::TempDir;
 
@@ -104,21 +105,35 @@ impl Debian {
         self.change_packages("dpkg --install /tmp/new.deb")
     }
 
-    /// Starts the command of the installed unit as its user, and waits until the node is ready.
+    fn start(&self, name: &str, commands: &str) -> RunningProgram {
+        let words = ["chroot", utf8(self.root.path()), "sh", "-efc", commands];
+        RunningProgram::start(name, &mut self.in_network(&words))
+    }
+
+    /// Starts the command of an installed unit as its user.
+    #[track_caller]
+    fn start_unit(&self, name: &str) -> RunningProgram {
+        let unit = self.shell(&format!("cat /lib/systemd/system/{name}.service"));
+        let value = |key| unit.lines().find_map(|it| it.strip_prefix(key));
+        // A file after a dash is optional, and the package does not have it.
+        let variables = value("EnvironmentFile=").filter(|it| !it.starts_with('-'));
+        let commands = format!(
+            ". {}; umask {}; cd {}; \
+             exec setpriv --reuid {} --regid {} --init-groups --no-new-privs {}",
+            variables.unwrap_or("/dev/null"),
+            value("UMask=").unwrap_or("0022"),
+            value("WorkingDirectory=").unwrap_or("/"),
+            value("User=").unwrap(),
+            value("Group=").unwrap(),
+            value("ExecStart=").unwrap(),
+        );
+        self.start(name, &commands)
+    }
+
+    /// Starts the unit of the node, and waits until the node is ready.
     #[track_caller]
     fn start_service(&self) -> RunningProgram {
-        let unit = self.shell("cat /lib/systemd/system/barnabas.service");
-        let value = |key| unit.lines().find_map(|it| it.strip_prefix(key)).unwrap();
-        let commands = format!(
-            "umask {}; cd {}; exec setpriv --reuid {} --regid {} --init-groups --no-new-privs {}",
-            value("UMask="),
-            value("WorkingDirectory="),
-            value("User="),
-            value("Group="),
-            value("ExecStart="),
-        );
-        let words = ["chroot", utf8(self.root.path()), "sh", "-ec", &commands];
-        let node = RunningProgram::start("the service", &mut self.in_network(&words));
+        let node = self.start_unit("barnabas");
         node.wait_for_line(0, |line| line.contains("Kafka Server started"), LIMIT);
         self.shell("barnabas health --config /etc/barnabas/server.properties --wait 60");
         node
@@ -135,6 +150,33 @@ impl Debian {
 fn stop(node: &RunningProgram) {
     node.signal(Signal::SIGTERM);
     assert!(node.wait_for_exit(LIMIT).success(), "{}", node.output());
+}
+
+/// Copies the topic of the running node to a second one, with the file that the manual shows.
+fn mirror_greetings(debian: &Debian) {
+    let target = debian.start(
+        "the target",
+        "printf '%s\\n' listeners=PLAINTEXT://127.0.0.1:9192 log.dirs=/tmp/new >/tmp/new.properties
+         exec barnabas start --config /tmp/new.properties",
+    );
+    target.wait_for_line(0, |line| line.contains("Kafka Server started"), LIMIT);
+    let blocks = Page::read("start/install.md").blocks_in("ini");
+    let variables = blocks.iter().find(|it| it.contains("TOPICS=")).unwrap();
+    let variables = variables
+        .replace("old:9092", "127.0.0.1:9092")
+        .replace("new:9092", "127.0.0.1:9192")
+        .replace("orders", "greetings");
+    debian.shell(&format!(
+        "cd /etc/barnabas; touch old.properties new.properties; cat >>mirror.env <<'E'\n{variables}E"
+    ));
+    let mirror = debian.start_unit("barnabas-mirror");
+    wait_until("the copy has the record", || {
+        assert_eq!(mirror.exit(), None, "{}", mirror.output());
+        let mut kcat = debian.in_network(&["kcat", "-b", "127.0.0.1:9192", "-Cet", "greetings"]);
+        run("kcat", &mut kcat, b"", LIMIT).text() == "hello\n"
+    });
+    stop(&mirror);
+    debian.shell("rm /etc/barnabas/old.properties /etc/barnabas/new.properties");
 }
 
 #[test]
@@ -163,14 +205,16 @@ fn data_and_options_outlast_an_upgrade_and_a_removal() {
     addresses.sort_unstable();
     assert_eq!(addresses, ["127.0.0.1:9092", "127.0.0.1:9404"]);
     debian.kcat(&["-P"], b"hello\n");
+    mirror_greetings(&debian);
     debian.shell(
         "bash -c '. /usr/share/bash-completion/completions/barnabas && complete -p barnabas'",
     );
     let edit = "echo num.partitions=7 >>/etc/barnabas/server.properties";
-    let options = debian.shell(&format!("{edit}; cat /etc/barnabas/server.properties"));
-    let link = "/etc/systemd/system/multi-user.target.wants/barnabas.service";
+    let show = "cat /etc/barnabas/server.properties /etc/barnabas/mirror.env";
+    let options = debian.shell(&format!("{edit}; {show}"));
+    let enabled = "/etc/systemd/system/multi-user.target.wants";
     debian.shell(&format!(
-        "mkdir -p $(dirname {link}); ln -s /lib/systemd/system/barnabas.service {link}"
+        "mkdir -p {enabled}; ln -s /lib/systemd/system/barnabas*.service {enabled}"
     ));
 
     assert_eq!(debian.install(&newer), ["daemon-reload"]);
@@ -182,11 +226,17 @@ fn data_and_options_outlast_an_upgrade_and_a_removal() {
     stop(&node);
 
     let removal = debian.change_packages("dpkg --remove barnabas");
-    assert_eq!(removal, ["stop barnabas.service", "daemon-reload"]);
+    assert_eq!(
+        removal,
+        [
+            "stop barnabas-mirror.service barnabas.service",
+            "daemon-reload"
+        ]
+    );
     debian.shell("test ! -e /usr/bin/barnabas");
-    assert_eq!(debian.shell("cat /etc/barnabas/server.properties"), options);
+    assert_eq!(debian.shell(show), options);
     debian.change_packages("dpkg --purge barnabas");
-    debian.shell(&format!("test ! -e /etc/barnabas; test ! -L {link}"));
+    assert_eq!(debian.shell("find /etc -name 'barnabas*'"), "");
 
     debian.install(&newer);
     let _node = debian.start_service();
@@ -209,6 +259,8 @@ mod release {
         assert_eq!(version(unpacked.join("barnabas")), version(binary()));
         for file in [
             "barnabas.service",
+            "barnabas-mirror.service",
+            "mirror.env",
             "server.properties",
             "docs/start/install.md",
             "completions/barnabas.fish",
