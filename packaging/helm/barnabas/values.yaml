@@ -121,6 +121,20 @@ backup:
   # A Secret with the encryption key under `key`. It turns on the continuous backup.
   secret: ""
 
+# Runs `barnabas mirror`, which copies topics from another Kafka into this cluster. See docs/operate/mirror.md.
+mirror:
+  # The bootstrap servers of that Kafka. They turn on the mirror.
+  source: ""
+  # A Secret with the properties for TLS and SASL at the source under client.properties. All its keys are files in
+  # /mnt/source, where the properties can name them.
+  secret: ""
+  # Regular expressions for whole names.
+  topics: []
+  # Further arguments, such as --max-rate=20MB.
+  arguments: []
+  resources:
+    requests: { cpu: 100m, memory: 128Mi }
+
 monitoring:
   # Creates a PodMonitor for the Prometheus operator.
   podMonitor: false
@@ -154,7 +168,7 @@ podSecurityContext:
   seccompProfile: { type: RuntimeDefault }
 
 serviceAccountAnnotations: {}
-# For all pods, including those of the hooks and the test.
+# For all pods, including those of the mirror, the hooks and the test.
 podAnnotations: {}
 podLabels: {}
 # Overrides for the pods of the hooks and the test. They must end, so turn off a mesh's classic sidecar here.

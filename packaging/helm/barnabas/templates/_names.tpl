@@ -19,7 +19,7 @@
 app.kubernetes.io/name: {{ include "barnabas.name" . }}
 {{- end }}
 
-{{/* Selects the pods of the hooks and of the test. */}}
+{{/* Selects the pods of the hooks, the test and the mirror. */}}
 {{- define "barnabas.toolSelector" -}}
 barnabas/tool-of: {{ include "barnabas.name" . }}
 {{- end }}

@@ -1,4 +1,4 @@
-{{/* What the pods of the nodes, the hooks and the test have in common. */}}
+{{/* What the pods of the nodes, the mirror, the hooks and the test have in common. */}}
 
 {{- define "barnabas.pod" -}}
 # A service named kafka would set variables that begin with KAFKA_, which are options.

@@ -73,6 +73,10 @@
 {{- if and .backup.secret (not .bucket.url) }}
 {{- fail "backup.secret needs bucket.url" }}
 {{- end }}
+{{- $mirror := .mirror | default dict }}
+{{- if and $mirror.source (not $mirror.topics) }}
+{{- fail "mirror.source needs mirror.topics, such as [orders], or ['.*'] for all" }}
+{{- end }}
 {{- $store := or .bucket.url (get $config "remote.log.storage.url") }}
 {{- range $topic, $fields := .topics }}
 {{- if and (dig "config" "remote.storage.enable" false $fields | toString | eq "true") (not $store) }}

@@ -12,7 +12,7 @@ pub(super) const API_PORT: u16 = 6443;
 
 /// The controllers for machines are left out, since they would miss the heartbeats of kubelets.
 const CONTROLLERS: &str = "statefulset,job,disruption,endpoint,serviceaccount,garbagecollector,\
-    root-ca-cert-publisher,persistentvolume-binder,pvc-protection";
+    root-ca-cert-publisher,persistentvolume-binder,pvc-protection,deployment,replicaset";
 const COMMON: &str =
     "--kubeconfig=kubeconfig --leader-elect=false --secure-port=0 --kube-api-qps=500";
 

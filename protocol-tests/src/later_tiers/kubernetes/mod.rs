@@ -54,7 +54,11 @@ impl Kubernetes {
             .strip_prefix("kubectl exec ")
             .and_then(|it| it.split_once(" -- "))
         {
-            Some((pod, command)) => self.agent.exec(pod, command),
+            Some((pod, command)) => {
+                // The names of a deployment's pods begin with its own.
+                let pod = pod.trim_start_matches("deployment/");
+                self.agent.exec(pod, &command.replace("\\\n", " "))
+            }
             None => self.shell.run(line),
         }
     }

@@ -10,5 +10,6 @@ mod second {
 
 mod release {
     mod pods_follow_the_page;
+    mod the_mirror_runs_in_a_pod;
     mod the_shop_stays_open;
 }

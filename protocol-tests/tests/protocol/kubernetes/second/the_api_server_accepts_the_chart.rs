@@ -54,6 +54,9 @@ fn each_form_is_admitted_and_unsafe_changes_are_refused() {
         wait_for_pods(&format!("job-name={name}-can-shrink"), 1);
         wait_for_pods(&format!("app.kubernetes.io/name={name}"), pods);
         assert!(api::exists(&format!("pods/{name}-test")));
+        if name == "barnabas-everything" {
+            wait_for_pods(&format!("barnabas/mirror-of={name}"), 1);
+        }
         if name == "barnabas" {
             a_second_eviction_is_refused();
         }

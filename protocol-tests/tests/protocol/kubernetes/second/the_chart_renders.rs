@@ -193,10 +193,35 @@ fn optional_values_may_be_left_empty() {
     assert_eq!(
         pods(
             ",console.hosts=null,console.allowAnonymous=null,external.host=null,config=null,\
-            users=null,podLabels=null,podAnnotations=null,monitoring.labels=null,bucket.url=null"
+            users=null,podLabels=null,podAnnotations=null,monitoring.labels=null,bucket.url=null,\
+            mirror=null"
         ),
         pods("")
     );
+}
+
+#[test]
+fn the_mirror_adds_only_its_deployment() {
+    let Some(shell) = Shell::open() else { return };
+    let render = |values: &str| shell.ask(&format!("helm template one {CHART} {values}"));
+    shell.write(
+        "mirror.yaml",
+        r"mirror: { source: 'old:9092', topics: [a, 'b\..*$'], arguments: [--groups=$(c)] }",
+    );
+    let without = render("");
+    let with = render("--values mirror.yaml");
+    let deployment = render("--values mirror.yaml --show-only templates/mirror.yaml");
+    assert!(!without.contains("mirror"));
+    let objects = |text: &str| text.matches("\n# Source: ").count();
+    assert_eq!(objects(&with), objects(&without) + 1);
+    assert!(without.split("---\n").all(|it| with.contains(it.trim())));
+    for text in [r#""--topics=a,b\\..*$$""#, "=$$(c)", "replicas: 1"] {
+        assert!(deployment.contains(text), "{text}: {deployment}");
+    }
+    // The services and the disruption budget select the pods with this label.
+    let pod = deployment.split_once("\n  template:").unwrap().1;
+    assert!(!pod.contains("app.kubernetes.io/name"), "{pod}");
+    assert!(render("--values mirror.yaml --set maintenance=true").contains("replicas: 0"));
 }
 
 #[test]
@@ -251,6 +276,8 @@ fn wrong_values_are_refused_with_their_reason() {
         topics.orders.replicas=4 more replicas than
         nodes=1,config.default\\.replication\\.factor=3,topics.orders.partitions=1 more replicas than
         topics.orders.config.remote\\.storage\\.enable=true needs bucket.url
+        mirror.source=old:9092 needs mirror.topics
+        mirror.source=old,mirror.topics={a} /mirror/source
         monitoring.rules=alerts.yml use --set-file";
     for (values, reason) in cases.lines().map(|it| it.trim().split_once(' ').unwrap()) {
         shell.expect_refusal(
