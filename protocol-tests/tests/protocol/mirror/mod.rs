@@ -12,3 +12,14 @@ mod trouble_stops_only_what_it_must;
 mod second {
     mod stock_clients_move_from_kafka;
 }
+
+#[cfg(feature = "later-tiers")]
+mod release {
+    mod mirror_maker_leads_to_kafka;
+    mod older_sources_arrive_whole;
+}
+
+#[cfg(feature = "later-tiers")]
+mod release_alone {
+    mod the_mirror_is_cheap;
+}
