@@ -11,7 +11,7 @@ use futures_util::future::{join, join_all};
 use kafka_protocol::messages::FetchResponse;
 
 use crate::copies::{Copies, Key, Shared};
-use crate::progress::{Delivery, Fetched, News, Progress};
+use crate::progress::{Attempt, Delivery, Fetched, News, Progress};
 use crate::session::{Session, Wanted};
 use crate::side::{POSITIONS_PER_REQUEST, open};
 use barnabas_admin::{Admin, Outcome, Partition};
@@ -43,7 +43,7 @@ const FETCH_WITH_NAMES: i16 = 12;
 /// A delivery with its partition.
 struct Parcel {
     key: Key,
-    attempt: u32,
+    attempt: Attempt,
     delivery: Delivery,
 }
 
@@ -52,7 +52,7 @@ struct Parcel {
 struct Round {
     fetches: BTreeMap<Key, Wanted>,
     /// The partitions that need the log start of the source.
-    starts: Vec<(Key, u32, Partition)>,
+    starts: Vec<(Key, Attempt, Partition)>,
     /// By the leader at the target.
     appends: BTreeMap<i32, Vec<(Append, Parcel)>>,
 }
@@ -273,7 +273,7 @@ impl Reader {
         }
     }
 
-    async fn find_starts(&self, address: &HostAndPort, starts: Vec<(Key, u32, Partition)>) {
+    async fn find_starts(&self, address: &HostAndPort, starts: Vec<(Key, Attempt, Partition)>) {
         if starts.is_empty() {
             return;
         }
@@ -377,13 +377,17 @@ impl Reader {
             };
             for data in topic.partitions {
                 let key = (id, data.partition_index);
-                let Some(attempt) = self.session.partitions.get(&key).map(|it| it.attempt) else {
+                let Some(&Wanted {
+                    attempt, offset, ..
+                }) = self.session.partitions.get(&key)
+                else {
                     continue;
                 };
                 let Some((name, progress)) = copies.partition(key, attempt) else {
                     continue;
                 };
                 let fetched = Fetched {
+                    offset,
                     batches: data.records.unwrap_or_default(),
                     log_start: data.log_start_offset,
                     high_watermark: data.high_watermark,
@@ -448,7 +452,7 @@ impl Reader {
         }
     }
 
-    fn fail_all(&self, partitions: impl Iterator<Item = (Key, u32)>, why: &ClientError) {
+    fn fail_all(&self, partitions: impl Iterator<Item = (Key, Attempt)>, why: &ClientError) {
         let why = format!("broker {} of the source cannot be read: {why}", self.broker);
         fail_all(&self.shared, partitions, &why);
     }
@@ -477,7 +481,7 @@ fn fail(shared: &Shared, progress: &mut Progress, code: ErrorCode, why: &str) {
     progress.failed(why, clock::wall_ms());
 }
 
-fn fail_all(shared: &Shared, partitions: impl Iterator<Item = (Key, u32)>, why: &str) {
+fn fail_all(shared: &Shared, partitions: impl Iterator<Item = (Key, Attempt)>, why: &str) {
     warn!("{why}");
     let now_ms = clock::wall_ms();
     let mut copies = shared.copies.lock();

@@ -7,7 +7,7 @@ use std::time::Instant;
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 
-use crate::progress::Progress;
+use crate::progress::{Attempt, Progress};
 use crate::settings::Settings;
 use barnabas_base::TopicId;
 use barnabas_client::HostAndPort;
@@ -64,7 +64,7 @@ impl Copies {
     pub(crate) fn partition(
         &mut self,
         (topic, index): Key,
-        attempt: u32,
+        attempt: Attempt,
     ) -> Option<(&Arc<str>, &mut Progress)> {
         let topic = self.topics.get_mut(&topic).filter(|it| it.stop.is_none())?;
         let progress = topic.partitions.get_mut(usize::try_from(index).ok()?)?;

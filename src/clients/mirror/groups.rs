@@ -269,7 +269,11 @@ impl GroupKeeper {
             state.has_members = refusal.is_some_and(|it| it.code == ErrorCode::NonEmptyGroup);
             state.problem.clear();
             if let Some(why) = refusal.filter(|_| !state.has_members) {
-                state.problem = refused("the target refuses its offsets", why);
+                state.problem = if why.code == ErrorCode::OffsetOutOfRange {
+                    why.message_or_default().to_owned()
+                } else {
+                    refused("the target refuses its offsets", why)
+                };
                 if !is_temporary(why.code) {
                     problems.push(format!("the group {}: {}", key.0, state.problem));
                 }
@@ -333,6 +337,7 @@ fn within_copy(
         generation: topic.generation,
         state: LinkState::Copying,
         partitions: partitions.collect(),
+        validate_only: false,
     })
 }
 

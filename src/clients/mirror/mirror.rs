@@ -82,7 +82,7 @@ impl Mirror {
                 .is_none_or(|it| it.link.state == LinkState::Copying)
         });
         let mut problems = find_hidden(topics, shared).await?;
-        problems.extend(topics.find_obstacles(&chosen).await?);
+        problems.extend(topics.find_obstacles(shared, &chosen).await?);
         if is_first && problems.is_empty() {
             problems.extend(find_refused_groups(topics, shared, &chosen).await?);
         }

@@ -5,17 +5,19 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use crate::groups::{OffsetWriter, Offsets, is_temporary, read_offsets};
-use crate::problems::{Problems, fail_on, refused};
+use crate::problems::{NAMED_PROBLEMS_MAX, Problems, fail_on, refused};
 use crate::promotion::{Promotion, ask_leaders};
 use crate::settings::Selection;
 use crate::side::Side;
-use barnabas_admin::Partition;
+use crate::topics::MORE_PARTITIONS;
 use barnabas_admin::groups::GroupFilter;
+use barnabas_admin::{Mode, Partition};
+use barnabas_base::units::counted;
 use barnabas_client::consumer::search::Fetched;
-use barnabas_client::{ClientError, ClusterOptions, LATEST, Retries};
+use barnabas_client::{ClientError, ClusterOptions, EARLIEST, LATEST, Retries};
 use barnabas_os::clock;
 use barnabas_protocol::error::ErrorCode;
-use barnabas_protocol::mirror::{GroupOffsets, MirroredTopic, Position};
+use barnabas_protocol::mirror::{GroupOffset, GroupOffsets, MirroredTopic, Position};
 use barnabas_protocol::records::copies::fingerprint_at;
 
 pub struct PlannedMove {
@@ -31,6 +33,8 @@ pub struct PlannedMove {
 pub struct SourceState {
     ends: BTreeMap<Partition, i64>,
     offsets: Offsets,
+    /// The differences between the two sides that do not prevent a promotion.
+    pub remarks: Vec<String>,
 }
 
 impl SourceState {
@@ -97,6 +101,7 @@ impl PlannedMove {
             None => Ok(SourceState {
                 ends,
                 offsets: reading.offsets,
+                remarks: Vec::new(),
             }),
         }
     }
@@ -174,7 +179,7 @@ impl PlannedMove {
     pub(crate) async fn wait_for_copies(
         &mut self,
         promotion: &mut Promotion,
-        state: &SourceState,
+        state: &mut SourceState,
     ) -> Result<(), String> {
         let end_of = |it: &Partition| state.ends.get(it).copied().unwrap_or(0);
         let has_arrived = |it: &Partition, at: &Position| at.high_watermark >= end_of(it);
@@ -217,26 +222,99 @@ impl PlannedMove {
                 problems.insert(topic.clone(), why);
             }
         }
+        fail_on(&problems)?;
+        self.compare_topics(promotion, state);
+        self.compare_starts(&asked.found, state).await
+    }
+
+    fn compare_topics(&self, promotion: &Promotion, state: &mut SourceState) {
+        let source = &self.source.layout;
+        let target = &promotion.target.layout;
+        for MirroredTopic { name, .. } in &promotion.topics {
+            if target.partitions_of(name).count() > source.partitions_of(name).count() {
+                state.remarks.push(format!("{name}: {MORE_PARTITIONS}"));
+            }
+        }
+        let has_copy = |name: &String| promotion.linked.contains(name);
+        let chosen = source
+            .topics
+            .keys()
+            .filter(|it| promotion.chosen.contains_topic(it));
+        let missing = Vec::from_iter(chosen.filter(|it| !has_copy(it)).map(String::as_str));
+        if !missing.is_empty() {
+            let named = missing[..missing.len().min(NAMED_PROBLEMS_MAX)].join(", ");
+            let count = counted(missing.len(), "topic");
+            state
+                .remarks
+                .push(format!("the source has {count} without a copy: {named}"));
+        }
+    }
+
+    /// The two sides have other segments, so retention can delete a record at the target first. That
+    /// is a loss only for a group that has yet to read it.
+    async fn compare_starts(
+        &mut self,
+        copies: &BTreeMap<Partition, Position>,
+        state: &mut SourceState,
+    ) -> Result<(), String> {
+        let partitions = Vec::from_iter(state.ends.keys().cloned());
+        let mut deleted = BTreeMap::new();
+        for (partition, start) in self.source.offsets(&partitions, EARLIEST).await? {
+            let offsets = start..copies.get(&partition).map_or(start, |it| it.log_start);
+            if !offsets.is_empty() {
+                deleted.insert(partition, offsets);
+            }
+        }
+        let mut problems = Problems::new();
+        for ((group, topic), offsets) in &state.offsets {
+            for it in offsets {
+                let lacking = deleted.get(&(topic.clone(), it.partition));
+                if let Some(lacking) = lacking.filter(|lacking| it.offset < lacking.end) {
+                    let why = format!(
+                        "the target has deleted partition {} up to offset {}, but the group {group} \
+                         is at {}. Let it read on at the source, or leave it out with --exclude-groups",
+                        it.partition, lacking.end, it.offset
+                    );
+                    problems.insert(topic.clone(), why);
+                }
+            }
+        }
+        let remarks = deleted.iter().map(|((topic, index), it)| {
+            format!(
+                "retention at the target has deleted the offsets {} to {} of {topic}-{index}, which \
+                 the source still has",
+                it.start,
+                it.end - 1
+            )
+        });
+        state.remarks.extend(remarks);
         fail_on(&problems)
     }
 
-    /// Gives the groups their last offsets, while the topics are stopped. Returns the groups that are
-    /// left alone, since they have members at the target.
+    /// Gives the groups their last offsets, while the topics are stopped, or only checks that they
+    /// would get them. Returns the groups that are left alone, since they read at the target.
     pub(crate) async fn copy_offsets(
         &self,
         promotion: &mut Promotion,
         state: &SourceState,
+        mode: Mode,
     ) -> Result<Vec<String>, String> {
         let topics = BTreeMap::from_iter(promotion.topics.iter().map(|it| (&it.name, it)));
         let items = state.offsets.iter().map(|((group, name), offsets)| {
-            let mut partitions = offsets.clone();
-            partitions.retain(|it| state.ends.contains_key(&(name.clone(), it.partition)));
+            let partitions = offsets.iter().filter_map(|it| {
+                let end = state.ends.get(&(name.clone(), it.partition))?;
+                Some(GroupOffset {
+                    offset: it.offset.min(*end),
+                    ..it.clone()
+                })
+            });
             GroupOffsets {
                 group: group.clone(),
                 topic: topics[name].id,
                 generation: topics[name].link.generation,
                 state: topics[name].link.state,
-                partitions,
+                partitions: partitions.collect(),
+                validate_only: mode == Mode::Validate,
             }
         });
         let mut waiting = Vec::from_iter(items);
@@ -251,6 +329,13 @@ impl PlannedMove {
                 let words = refused(&format!("the group {} gets no offsets", item.group), &why);
                 if why.code == ErrorCode::NonEmptyGroup {
                     with_members.insert(item.group);
+                } else if why.code == ErrorCode::OffsetOutOfRange {
+                    return Err(format!(
+                        "the group {}: {}. If that was a trial, delete the group at the target. If it \
+                         has moved already, leave it out with --exclude-groups",
+                        item.group,
+                        why.message_or_default()
+                    ));
                 } else if is_temporary(why.code) {
                     failure = Some(words);
                     waiting.push(item);

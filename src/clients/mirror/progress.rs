@@ -12,6 +12,7 @@
 //! its log ends, and compares the last record there with the source.
 
 use std::ops::Range;
+use std::sync::atomic::{AtomicU64, Ordering};
 
 use bytes::Bytes;
 
@@ -42,8 +43,8 @@ enum Stage {
 pub(crate) struct Progress {
     pub(crate) source: Leader,
     pub(crate) target: Leader,
-    /// Rises whenever the partition begins again. The responses to earlier requests are ignored.
-    pub(crate) attempt: u32,
+    /// The responses to the requests of other attempts are ignored.
+    pub(crate) attempt: Attempt,
     stage: Stage,
     paused_until_ms: i64,
     next_pause_ms: i64,
@@ -67,6 +68,18 @@ pub(crate) struct Progress {
     problem: String,
 }
 
+/// Changes whenever a partition begins again, and never repeats within a process. That also holds
+/// if its topic is forgotten and found again while a request is under way.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Attempt(u64);
+
+impl Attempt {
+    pub(crate) fn next() -> Self {
+        static COUNT: AtomicU64 = AtomicU64::new(0);
+        Self(COUNT.fetch_add(1, Ordering::Relaxed))
+    }
+}
+
 #[derive(Clone, Copy, Debug)]
 struct Goal {
     end: i64,
@@ -86,6 +99,8 @@ pub(crate) struct Delivery {
 
 /// The source's response for one partition.
 pub(crate) struct Fetched {
+    /// The offset that was requested.
+    pub(crate) offset: i64,
     pub(crate) batches: Bytes,
     pub(crate) log_start: i64,
     pub(crate) high_watermark: i64,
@@ -103,7 +118,7 @@ impl Default for Progress {
         Self {
             source: Leader::UNKNOWN,
             target: Leader::UNKNOWN,
-            attempt: 0,
+            attempt: Attempt::next(),
             stage: Stage::Locating,
             paused_until_ms: i64::MIN,
             next_pause_ms: RETRY_MS,
@@ -230,6 +245,10 @@ impl Progress {
         fetched: Fetched,
         now_ms: i64,
     ) -> Result<Option<Delivery>, News> {
+        // The target accepts gaps, so batches from a later offset would leave a hole unnoticed.
+        if self.fetch_offset() != Some(fetched.offset) {
+            return Ok(None);
+        }
         self.source_end = fetched.high_watermark;
         let batches = whole(&fetched.batches);
         if let Stage::Verifying(last) = self.stage {
@@ -305,6 +324,8 @@ impl Progress {
         }
         self.stage = Stage::Copying;
         self.source_start = start;
+        // The last known end is older than this start, and would make the source look empty.
+        self.source_end = -1;
         // What the source had deleted before its copy began is no gap.
         let has_begun = self.next > 0 || self.complete_at_ms.is_some();
         let gap = self.next.max(self.missed_until)..start;
@@ -347,7 +368,7 @@ impl Progress {
 
     pub(crate) fn begin_again(&mut self) {
         self.stage = Stage::Locating;
-        self.attempt = self.attempt.wrapping_add(1);
+        self.attempt = Attempt::next();
     }
 }
 

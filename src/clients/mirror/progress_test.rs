@@ -62,6 +62,7 @@ fn fetch(
     high_watermark: i64,
 ) -> Result<Option<Delivery>, News> {
     let fetched = Fetched {
+        offset: progress.fetch_offset().unwrap(),
         batches: batches.concat().into(),
         log_start: 0,
         high_watermark,
@@ -159,7 +160,7 @@ fn a_target_that_has_lost_its_tail_is_asked_again() {
     fetch(&mut progress, &[batch(10, "a"), batch(12, "b")], 14).unwrap();
     let attempt = progress.attempt;
     progress.delivered(14, &at(8));
-    assert!(progress.attempt > attempt);
+    assert_ne!(progress.attempt, attempt);
     assert_eq!(progress.fetch_offset(), None);
 }
 
@@ -187,4 +188,29 @@ fn the_delay_reaches_back_to_the_last_end_of_the_source_that_the_copy_has() {
     progress.source_confirmed(NOW - 100);
     assert_eq!(progress.delay_ms(NOW), Some(100));
     assert_eq!(progress.report(0), None);
+}
+
+#[test]
+fn an_end_from_before_a_gap_does_not_make_the_source_look_empty() {
+    let mut progress = resumed();
+    fetch(&mut progress, &[batch(10, "a")], 12).unwrap();
+    progress.out_of_range();
+    progress.found_source_start(31, NOW);
+    let delivery = progress.delivery_without_batches().unwrap();
+    assert_eq!([delivery.log_start, delivery.end], [12, 12]);
+}
+
+#[test]
+fn a_partition_that_is_found_again_takes_no_response_for_its_former_self() {
+    let former = resumed();
+    let mut progress = Progress::default();
+    progress.set_leaders(leader(3), leader(0));
+    assert_ne!(progress.attempt, former.attempt);
+    let late = Fetched {
+        offset: 14,
+        batches: batch(14, "c"),
+        log_start: 0,
+        high_watermark: 16,
+    };
+    assert_eq!(progress.fetched(late, NOW), Ok(None));
 }

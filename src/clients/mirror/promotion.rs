@@ -11,7 +11,7 @@ use crate::planned_move::{PlannedMove, SourceState};
 use crate::problems::{Problems, fail_on, refused};
 use crate::settings::Selection;
 use crate::side::{POSITIONS_PER_REQUEST, Side};
-use barnabas_admin::{Attempts, Partition};
+use barnabas_admin::{Attempts, Mode, Partition};
 use barnabas_client::{ClusterOptions, Retries, Target};
 use barnabas_protocol::error::ErrorCode;
 use barnabas_protocol::mirror::{
@@ -27,6 +27,9 @@ pub struct Promotion {
     pub(crate) topics: Vec<MirroredTopic>,
     /// The chosen topics that are writable already.
     pub promoted: Vec<String>,
+    pub(crate) chosen: Selection,
+    /// The names of all chosen topics that have a link.
+    pub(crate) linked: BTreeSet<String>,
 }
 
 /// A topic with the last report of its mirror, and the partitions that have responded.
@@ -55,6 +58,7 @@ impl Promotion {
         if topics.is_empty() {
             return Err("the target has no mirrored topic that matches".to_owned());
         }
+        let linked = topics.iter().map(|it| it.name.clone()).collect();
         let is_promoted = |it: &mut MirroredTopic| it.link.state == LinkState::Promoted;
         let promoted = topics
             .extract_if(.., is_promoted)
@@ -64,6 +68,8 @@ impl Promotion {
             target,
             topics,
             promoted,
+            chosen: chosen.clone(),
+            linked,
         })
     }
 
@@ -94,9 +100,24 @@ impl Promotion {
 
     /// Checks that the source has stopped changing, and that the copies lack nothing.
     pub async fn check(&mut self, planned: &mut PlannedMove) -> Result<SourceState, String> {
-        let state = planned.wait_until_quiet(&self.topics).await?;
-        planned.wait_for_copies(self, &state).await?;
+        let mut state = planned.wait_until_quiet(&self.topics).await?;
+        planned.wait_for_copies(self, &mut state).await?;
+        for group in planned.copy_offsets(self, &state, Mode::Validate).await? {
+            state.remarks.push(format!(
+                "the group {group} reads at the target already, and keeps its offsets there"
+            ));
+        }
         Ok(state)
+    }
+
+    /// Gives the topics of an interrupted promotion back to the mirror, so that they can catch up.
+    pub async fn resume(&mut self) -> Result<(), String> {
+        let stopped = self
+            .topics
+            .iter()
+            .filter(|it| it.link.state == LinkState::Stopped);
+        let stopped = Vec::from_iter(stopped.map(|it| it.name.clone()));
+        fail_on(&self.change(LinkAction::Resume, &stopped).await?)
     }
 
     /// Promotes the topics after [`Self::check`]. If the source has changed since, the mirror goes on.
@@ -104,19 +125,20 @@ impl Promotion {
         &mut self,
         planned: &mut PlannedMove,
         state: &SourceState,
-    ) -> Result<Vec<String>, String> {
+    ) -> Result<(), String> {
         let names = self.names();
         let finished = async {
             fail_on(&self.change(LinkAction::Stop, &names).await?)?;
-            let with_members = planned.copy_offsets(self, state).await?;
-            planned.check_unchanged(&self.topics, state).await?;
-            Ok::<_, String>(with_members)
+            planned.copy_offsets(self, state, Mode::Execute).await?;
+            planned.check_unchanged(&self.topics, state).await
         };
         match finished.await {
-            Ok(with_members) => self.open().await.map(|()| with_members),
+            Ok(()) => self.open().await,
             Err(why) => Err(match self.change(LinkAction::Resume, &names).await {
-                Ok(_) => format!("{why}\nNo topic is promoted, and the mirror goes on."),
-                Err(_) => {
+                Ok(refusals) if refusals.is_empty() => {
+                    format!("{why}\nNo topic is promoted, and the mirror goes on.")
+                }
+                Ok(_) | Err(_) => {
                     format!("{why}\nThe topics may take no records at all. Repeat the command.")
                 }
             }),

@@ -156,7 +156,7 @@ impl Reversal {
                 let offsets = fork.offset.max(starts[&partition])..ends[&partition];
                 // Compaction may have removed older values in favor of those that are given up.
                 let is_copied_again = !offsets.is_empty()
-                    && fork.offset > 0
+                    && fork.offset > starts[&partition]
                     && has(&options, "cleanup.policy", "compact");
                 topic
                     .change
@@ -218,15 +218,18 @@ impl Reversal {
             // A partition that was added after the promotion has no copied records.
             let bound = copied_end.map_or(0, |it| it.1).min(ends[&partition]);
             let floor = starts[&partition].max(source_starts[&partition]);
-            let is_guess = bound > starts[&partition] && floor >= bound;
+            let has_copied_records = bound > starts[&partition];
+            let is_guess = has_copied_records && floor >= bound;
             forks.insert(
                 partition.clone(),
                 Fork {
-                    offset: 0,
+                    offset: bound,
                     is_guess,
                 },
             );
-            searches.insert(partition, ForkSearch::new(floor, bound));
+            if has_copied_records {
+                searches.insert(partition, ForkSearch::new(floor, bound));
+            }
         }
         loop {
             let probes = searches
@@ -244,8 +247,8 @@ impl Reversal {
                 }
             }
         }
-        for (partition, fork) in &mut forks {
-            fork.offset = searches[partition].fork();
+        for (partition, search) in searches {
+            forks.entry(partition).or_default().offset = search.fork();
         }
         Ok(forks)
     }

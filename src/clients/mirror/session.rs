@@ -8,6 +8,7 @@ use kafka_protocol::messages::FetchRequest;
 use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic, ForgottenTopic};
 
 use crate::copies::Key;
+use crate::progress::Attempt;
 use barnabas_base::TopicId;
 use barnabas_client::names::topic_name;
 
@@ -20,7 +21,7 @@ pub(crate) struct Wanted {
     pub(crate) source_id: TopicId,
     pub(crate) offset: i64,
     pub(crate) leader_epoch: i32,
-    pub(crate) attempt: u32,
+    pub(crate) attempt: Attempt,
 }
 
 #[derive(Default)]
@@ -117,6 +118,9 @@ impl Session {
 mod tests {
     use super::*;
     use barnabas_base::Uuid;
+    use std::sync::LazyLock;
+
+    static ATTEMPT: LazyLock<Attempt> = LazyLock::new(Attempt::next);
 
     fn wanted(offsets: &[(i32, i64)]) -> BTreeMap<Key, Wanted> {
         let id = TopicId(Uuid::ONE);
@@ -126,7 +130,7 @@ mod tests {
                 source_id: id,
                 offset,
                 leader_epoch: 0,
-                attempt: 0,
+                attempt: *ATTEMPT,
             };
             ((id, index), wanted)
         };

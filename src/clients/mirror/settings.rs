@@ -36,7 +36,8 @@ pub struct Selection {
 
 struct Pattern {
     text: String,
-    regex: TopicRegex,
+    /// `None` for a valid name of a topic, whose dots stand for themselves.
+    regex: Option<TopicRegex>,
 }
 
 impl Selection {
@@ -47,7 +48,7 @@ impl Selection {
         }
     }
 
-    /// Takes regular expressions for whole names. An empty `included` stands for all names.
+    /// Takes names, and regular expressions for whole names. An empty `included` stands for all names.
     pub fn new(included: &[String], excluded: &[String]) -> Result<Self, String> {
         Ok(Self {
             included: Some(compile(included)?).filter(|it| !it.is_empty()),
@@ -56,7 +57,7 @@ impl Selection {
     }
 
     pub fn contains(&self, name: &str) -> bool {
-        let matches = |patterns: &[Pattern]| patterns.iter().any(|it| it.regex.matches(name));
+        let matches = |patterns: &[Pattern]| patterns.iter().any(|it| it.matches(name));
         self.included.as_deref().is_none_or(matches) && !matches(&self.excluded)
     }
 
@@ -69,10 +70,11 @@ impl Selection {
 
     /// The included patterns that are valid names of topics themselves.
     pub(crate) fn literal_names(&self) -> impl Iterator<Item = &str> {
-        let is_literal = |c: char| c.is_ascii_alphanumeric() || "._-".contains(c);
         let patterns = self.included.iter().flat_map(|it| it.iter());
-        let texts = patterns.map(|it| it.text.as_str());
-        texts.filter(move |it| it.chars().all(is_literal) && self.contains(it))
+        let names = patterns.filter(|it| it.regex.is_none());
+        names
+            .map(|it| it.text.as_str())
+            .filter(|it| self.contains(it))
     }
 }
 
@@ -85,17 +87,26 @@ impl Pattern {
         if text.is_empty() {
             return Err("a pattern is empty".to_owned());
         }
+        let is_name = text
+            .chars()
+            .all(|c| c.is_ascii_alphanumeric() || "._-".contains(c));
         let advice = if text.starts_with('*') {
             "; write .* for any text"
         } else {
             ""
         };
-        let regex = TopicRegex::compile(text);
+        let regex = (!is_name).then(|| TopicRegex::compile(text)).transpose();
         Ok(Self {
             regex: regex
                 .map_err(|why| format!("{text} is no regular expression ({}){advice}", why.0))?,
             text: text.to_owned(),
         })
+    }
+
+    fn matches(&self, name: &str) -> bool {
+        self.regex
+            .as_ref()
+            .map_or(self.text == name, |it| it.matches(name))
     }
 }
 
@@ -113,6 +124,12 @@ mod tests {
         let chosen = selection(&["orders", "pay.*"], &[".*-test"]);
         assert!(chosen.contains("orders") && chosen.contains("payments"));
         assert!(!chosen.contains("orders-2") && !chosen.contains("pay-test"));
+    }
+
+    #[test]
+    fn a_dot_in_a_plain_name_is_a_dot() {
+        let chosen = selection(&["pay.eu"], &[]);
+        assert!(chosen.contains("pay.eu") && !chosen.contains("pay-eu"));
     }
 
     #[test]

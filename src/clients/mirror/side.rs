@@ -9,7 +9,7 @@ use kafka_protocol::messages::metadata_response::MetadataResponseTopic;
 
 use barnabas_admin::records::FetchLimits;
 use barnabas_admin::{Admin, Attempts, Partition};
-use barnabas_base::TopicId;
+use barnabas_base::{TopicId, Uuid};
 use barnabas_client::consumer::IsolationLevel;
 use barnabas_client::consumer::search::Fetched;
 use barnabas_client::{ClientError, Cluster, ClusterOptions, Connection, HostAndPort, Target};
@@ -154,6 +154,24 @@ impl Side {
             .into_iter()
             .map(|it| (it.name.clone(), it))
             .collect())
+    }
+
+    /// Like [`Self::links`], for a cluster of any kind. Other brokers log an unknown request as an
+    /// error, so it is sent only to those that answer a field of Barnabas in ApiVersions.
+    pub(crate) async fn links_if_any(
+        &self,
+        options: &ClusterOptions,
+    ) -> Result<BTreeMap<String, MirroredTopic>, String> {
+        let mut failure = ClientError::NoController;
+        for address in self.layout.brokers.values() {
+            match links_at(address, options).await {
+                Ok(links) => {
+                    return Ok(links.into_iter().map(|it| (it.name.clone(), it)).collect());
+                }
+                Err(why) => failure = why,
+            }
+        }
+        Err(self.failure(&failure))
     }
 
     /// The offset of each partition for a timestamp, `EARLIEST` or `LATEST`.
@@ -325,4 +343,19 @@ pub(crate) async fn open(
     let address = (address.host.as_str(), address.port);
     let limit = options.request_timeout;
     Connection::open(address, &options.security, &options.client_id, limit).await
+}
+
+async fn links_at(
+    address: &HostAndPort,
+    options: &ClusterOptions,
+) -> Result<Vec<MirroredTopic>, ClientError> {
+    let mut connection = open(address, options).await?;
+    if connection.check_process(Uuid::ZERO).await?.is_none() {
+        return Ok(Vec::new());
+    }
+    match Admin::new(connection).describe_mirrors(Target::Any).await {
+        // It is a release from before the mirror.
+        Err(ClientError::Disconnected { .. }) => Ok(Vec::new()),
+        described => described,
+    }
 }

@@ -25,6 +25,9 @@ pub(crate) const TOPICS_PER_REQUEST: usize = 200;
 /// The partitions in one request that creates topics. The controller refuses 10,000.
 const NEW_PARTITIONS_MAX: usize = 4000;
 
+pub(crate) const MORE_PARTITIONS: &str =
+    "the copy has more partitions than the source, so keys will change their partitions";
+
 pub(crate) struct TopicKeeper {
     pub(crate) source: Side,
     pub(crate) target: Side,
@@ -34,6 +37,11 @@ pub(crate) struct TopicKeeper {
     compared: BTreeMap<TopicId, Option<String>>,
     /// The topics that could not be linked since the last refresh.
     refused: Problems,
+    /// The topics that this process has seen promoted. If one is deleted and created again, that is
+    /// the work of its new owners.
+    promoted: BTreeSet<String>,
+    /// The topics of the source that are copies of the target's, as of the last look for obstacles.
+    own_copies: BTreeSet<String>,
 }
 
 impl TopicKeeper {
@@ -44,6 +52,8 @@ impl TopicKeeper {
             links: BTreeMap::new(),
             compared: BTreeMap::new(),
             refused: Problems::new(),
+            promoted: BTreeSet::new(),
+            own_copies: BTreeSet::new(),
         }
     }
 
@@ -51,6 +61,7 @@ impl TopicKeeper {
     pub(crate) fn refresh(&mut self) {
         self.compared.clear();
         self.refused.clear();
+        self.own_copies.clear();
     }
 
     /// Reads the topics of both sides. What is known of the source stays if it does not respond.
@@ -69,6 +80,11 @@ impl TopicKeeper {
     async fn read_target(&mut self) -> Result<(), String> {
         self.target.refresh().await?;
         self.links = self.target.links().await?;
+        let promoted = self
+            .links
+            .values()
+            .filter(|it| it.link.state == LinkState::Promoted);
+        self.promoted.extend(promoted.map(|it| it.name.clone()));
         Ok(())
     }
 
@@ -97,7 +113,12 @@ impl TopicKeeper {
     }
 
     /// The chosen topics that cannot be read, or that the target has for another purpose.
-    pub(crate) async fn find_obstacles(&mut self, names: &[String]) -> Result<Problems, String> {
+    pub(crate) async fn find_obstacles(
+        &mut self,
+        shared: &Shared,
+        names: &[String],
+    ) -> Result<Problems, String> {
+        let has_opposite = self.find_own_copies(shared).await?;
         let mut problems = self.find_unreadable(names).await?;
         let mut unlinked = Vec::new();
         for name in names {
@@ -108,6 +129,12 @@ impl TopicKeeper {
                     let id = &link.source.cluster_id;
                     let why = format!("the target has it as a copy from another cluster, {id}");
                     problems.insert(name.clone(), why);
+                }
+                None if self.own_copies.contains(name) => {}
+                None if present.is_some() && has_opposite => {
+                    let why = "both sides have it, and topics are mirrored in the other direction too, \
+                               so the one at the target may be the original";
+                    problems.insert(name.clone(), why.to_owned());
                 }
                 None if present.is_some_and(|it| it.id == original.id) => {
                     let why = "both sides have it with the same id: are they the same cluster?";
@@ -144,6 +171,21 @@ impl TopicKeeper {
         Ok(problems)
     }
 
+    /// Finds the topics that another mirror copies from the target to the source, and returns whether
+    /// there are any. To copy one back would close its original to its producers.
+    async fn find_own_copies(&mut self, shared: &Shared) -> Result<bool, String> {
+        let mut links = self.source.links_if_any(&shared.settings.source).await?;
+        let target = &self.target.layout;
+        let has_own_id = target.cluster_id != self.source.layout.cluster_id;
+        links.retain(|name, it| {
+            let is_from_target = target.has_source(name, &it.link.source)
+                || (has_own_id && it.link.source.cluster_id == target.cluster_id);
+            is_from_target && it.link.state != LinkState::Promoted
+        });
+        self.own_copies = links.into_keys().collect();
+        Ok(!self.own_copies.is_empty())
+    }
+
     async fn find_unreadable(&mut self, names: &[String]) -> Result<Problems, String> {
         let mut problems = Problems::new();
         // Every broker checks the right before it looks for the partition or the offset.
@@ -172,8 +214,10 @@ impl TopicKeeper {
                 || it.link.state == LinkState::Promoted
         };
         new.retain(|it| !self.links.get(it).is_some_and(is_ours) && !self.refused.contains_key(it));
+        new.retain(|it| !self.promoted.contains(it) && !self.own_copies.contains(it));
         if !new.is_empty() {
-            let obstacles = self.find_obstacles(&new).await?;
+            let obstacles = self.find_obstacles(shared, &new).await?;
+            new.retain(|it| !self.own_copies.contains(it));
             self.refused.extend(obstacles);
             self.create(shared, &new).await?;
             self.link(&new).await?;
@@ -285,6 +329,7 @@ impl TopicKeeper {
     async fn add_partitions(&mut self, shared: &Shared) -> Result<Problems, String> {
         let count =
             |side: &Side, name: &str| side.layout.topics.get(name).map(|it| it.leaders.len());
+        let mut problems = Problems::new();
         let mut grown = Vec::new();
         for topic in self.linked(shared).filter(|it| self.stop_of(it).is_none()) {
             let wanted = count(&self.source, &topic.name).unwrap_or(0);
@@ -294,9 +339,10 @@ impl TopicKeeper {
                     total: wanted.try_into().unwrap_or(i32::MAX),
                     assignment: None,
                 });
+            } else if count(&self.target, &topic.name).is_some_and(|it| it > wanted) {
+                problems.insert(topic.name.clone(), MORE_PARTITIONS.to_owned());
             }
         }
-        let mut problems = Problems::new();
         if grown.is_empty() {
             return Ok(problems);
         }

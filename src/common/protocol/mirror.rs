@@ -146,6 +146,7 @@ message! {
         generation: i32,
         state: LinkState,
         partitions: Vec<GroupOffset>,
+        validate_only: bool,
     }
 
     pub struct GroupOffset {
@@ -184,7 +185,7 @@ message! {
         records: i64,
         // The group has the offsets that it had at the source this long ago; -1 if that is unknown.
         delay_ms: i64 = -1,
-        // Its offsets are not copied while it has members here.
+        // Its offsets are not copied while it has members here that read the topic.
         has_members: bool,
         problem: String,
     }

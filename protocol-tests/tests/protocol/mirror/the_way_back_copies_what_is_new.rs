@@ -5,9 +5,9 @@ use std::fs;
 use protocol_tests::Broker;
 use protocol_tests::cluster::Cluster;
 use protocol_tests::log_dirs::{copy_dir, files_below, utf8};
-use protocol_tests::mirror::{Sites, stop};
+use protocol_tests::mirror::{Sites, stop, wait_for_output};
 use protocol_tests::skip_unless_barnabas;
-use protocol_tests::topics::create_topic;
+use protocol_tests::topics::{create_topic, delete_records};
 use protocol_tests::transactions::{TransactionVersion, TransactionalProducer, read_committed};
 use protocol_tests::wait::wait_until;
 use protocol_tests::wire::{Connection, encode_batch, record};
@@ -187,4 +187,27 @@ fn every_replica_gives_up_its_tail_even_one_that_was_down() {
     first.move_partition("t", &[3]);
     write(promoted, "t", "new", 5..7);
     assert_copied(promoted, &mut first.connect(3), "t");
+}
+
+#[test]
+fn a_forgotten_mirror_closes_no_topic_of_the_live_site_and_an_emptied_log_keeps_its_end() {
+    skip_unless_barnabas!();
+    let pair = Pair::start();
+    let (mut first, mut second) = pair.connect();
+    first.create_topic("t", 1);
+    write(&mut first, "t", "expired", 0..3);
+    delete_records(&mut first, "t", 3);
+    let forgotten = pair.sites.start("--topics .*");
+    pair.sites.promote();
+    let back = pair.sites.reversed();
+    back.expect(&format!("{REVERSE} --execute"), 0, &["has all its records"]);
+    assert_eq!(first.end_offset("t", 0), 3);
+
+    let _mirror = back.start("--topics .*");
+    second.create_topic("fresh", 1);
+    back.wait_for_status("fresh", |it| it["state"] == "copying");
+    first.create_topic("later", 1);
+    wait_for_output(&forgotten, "copying the topic later");
+    assert_eq!(second.produce("fresh", -1, &[b"own"]), 0);
+    assert_copied(&mut second, &mut first, "fresh");
 }

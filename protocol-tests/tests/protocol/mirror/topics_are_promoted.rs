@@ -1,11 +1,16 @@
 //! `barnabas mirror promote`, as planned and after a disaster.
 
+use kafka_protocol::messages::ConsumerGroupHeartbeatRequest;
 use nix::sys::signal::Signal;
 use protocol_tests::mirror::{stop, wait_for_output};
 use protocol_tests::skip_unless_barnabas;
+use protocol_tests::topics::delete_records;
 use protocol_tests::transactions::{
-    TransactionVersion, TransactionalProducer, read_committed, stable_offset,
+    GROUP, TransactionVersion, TransactionalProducer, find_coordinator, read_committed,
+    stable_offset,
 };
+use protocol_tests::wait::wait_until;
+use protocol_tests::wire::{group_id, raw_frame, str_bytes, topic_name};
 
 use super::pair::{
     POLICY_VIOLATION, Pair, assert_copied, commit, wait_for_commit, wait_for_end, write,
@@ -137,4 +142,73 @@ fn after_a_disaster_the_losses_are_named_and_no_transaction_stays_open() {
         .expect("promote --all --allow-loss --execute", 0, &words);
     assert_eq!(target.produce("t", -1, &[b"new"]), 3);
     assert_eq!(read_committed(&mut target, "t", 0).values, ["a0", "new"]);
+}
+
+#[test]
+fn no_group_is_moved_to_another_place_than_it_has_at_the_source() {
+    skip_unless_barnabas!();
+    let pair = Pair::start();
+    let (mut source, mut target) = pair.connect();
+    for topic in ["t", "forgotten"] {
+        source.create_topic(topic, 1);
+    }
+    write(&mut source, "t", "a", 0..9);
+    for group in ["tried", "moves-in-steps"] {
+        commit(&mut source, group, "t", 3);
+    }
+    target.create_topic("other", 1);
+    find_coordinator(&mut target, GROUP, "moves-in-steps");
+    let member = ConsumerGroupHeartbeatRequest::default()
+        .with_group_id(group_id("moves-in-steps"))
+        .with_member_id(str_bytes("member"))
+        .with_rebalance_timeout_ms(60_000)
+        .with_subscribed_topic_names(Some(vec![topic_name("other")]))
+        .with_topic_partitions(Some(Vec::new()));
+    wait_until("the member joins", || {
+        target.call(1, &member).error_code == 0
+    });
+    let _mirror = pair.sites.start("--topics t");
+    wait_for_commit(&mut target, "moves-in-steps", "t", 3);
+    wait_for_end(&mut target, "t", 9);
+    assert_eq!(delete_records(&mut target, "t", 5).0, POLICY_VIOLATION);
+
+    commit(&mut target, "tried", "t", 8);
+    let promote = format!("{PLANNED} --all --execute");
+    pair.sites
+        .expect(&promote, 1, &["the group tried: it has committed further"]);
+    let words = ["1 topic without a copy: forgotten", "writable now: t."];
+    pair.sites
+        .expect(&format!("{promote} --exclude-groups tried"), 0, &words);
+}
+
+#[test]
+fn a_promotion_that_was_interrupted_catches_up_when_it_is_repeated() {
+    skip_unless_barnabas!();
+    const ALTER_MIRRORS: i16 = 16967;
+    let pair = Pair::start();
+    let (mut source, mut target) = pair.connect();
+    let original = source.create_topic("t", 1);
+    let _mirror = pair.sites.start("--topics t");
+    let (copy, _) = target.topic_id_and_partition_count("t");
+    let status = pair.sites.status("t");
+    let cluster_id = status["source_cluster_id"].as_str().unwrap();
+    let stop: [&[u8]; 8] = [
+        &[2],
+        copy.as_bytes(),
+        &[1, u8::try_from(cluster_id.len() + 1).unwrap()],
+        cluster_id.as_bytes(),
+        original.as_bytes(),
+        &[0],
+        &1_i32.to_be_bytes(),
+        &[1, 0],
+    ];
+    target
+        .send(&raw_frame(ALTER_MIRRORS, 0, false, &stop.concat()))
+        .unwrap();
+    target.receive().unwrap();
+    pair.sites
+        .expect("status", 0, &["its promotion is unfinished"]);
+    write(&mut source, "t", "late", 0..2);
+    pair.sites.promote();
+    assert_copied(&mut source, &mut target, "t");
 }

@@ -20,7 +20,7 @@ impl GroupMachine {
         &self,
         ctx: &mut EventContext,
         MirrorOffsets(req): &MirrorOffsets,
-    ) -> Result<(), Refusal> {
+    ) -> Result<bool, Refusal> {
         let image = (self.settings.view)().image;
         let topic = image.topics.topic_by_id(req.topic);
         let topic = topic.ok_or(ErrorCode::UnknownTopicId)?;
@@ -38,7 +38,7 @@ impl GroupMachine {
         if self
             .groups
             .get(req.group.as_str())
-            .is_some_and(|it| !it.is_empty())
+            .is_some_and(|it| !it.is_empty() && it.is_subscribed_to(&topic.name))
         {
             return Err(ErrorCode::NonEmptyGroup.into());
         }
@@ -52,21 +52,23 @@ impl GroupMachine {
             }
         }
         ctx.outcome.is_divisible = true;
+        let mut is_ahead = false;
+        let written_since_ms = link.began_ms.max(ctx.now.wall_ms - RENEWAL_MS);
         for copied in &req.partitions {
             let stored = self.offsets.get(&req.group, &topic.name, copied.partition);
-            let is_kept = stored
-                .filter(|it| !it.is_stale(topic.id))
-                .is_some_and(|it| {
-                    if is_committed_here(it, &link) {
-                        it.offset >= copied.offset
-                    } else {
-                        it.offset == copied.offset
-                            && *it.metadata() == *copied.metadata
-                            && it.commit_timestamp
-                                >= link.began_ms.max(ctx.now.wall_ms - RENEWAL_MS)
-                    }
-                });
-            if is_kept {
+            let stored = stored.filter(|it| !it.is_stale(topic.id));
+            if let Some(own) = stored.filter(|it| is_committed_here(it, &link))
+                && own.offset >= copied.offset
+            {
+                is_ahead |= own.offset > copied.offset;
+                continue;
+            }
+            let is_current = stored.is_some_and(|it| {
+                it.offset == copied.offset
+                    && *it.metadata() == *copied.metadata
+                    && it.commit_timestamp >= written_since_ms
+            });
+            if is_current || req.validate_only {
                 continue;
             }
             let key = OffsetCommitKey {
@@ -86,7 +88,7 @@ impl GroupMachine {
             };
             ctx.write(GroupRecord::OffsetCommit(key, Some(value)));
         }
-        Ok(())
+        Ok(is_ahead)
     }
 }
 

@@ -611,7 +611,9 @@ impl Partition {
         self.flush_before_pruning()?;
         self.write_locked(|log| {
             // The role is checked while the log is locked, so it cannot change before the deletion.
-            self.check_leader(-1)?;
+            if self.check_leader(-1)?.is_mirrored() {
+                return Err(PartitionFault::Mirrored);
+            }
             let high_watermark = self.high_watermark();
             let offset = if offset == -1 { high_watermark } else { offset };
             if !(0..=high_watermark).contains(&offset) {

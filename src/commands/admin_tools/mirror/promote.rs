@@ -83,6 +83,9 @@ async fn promote_as_planned(args: &PromoteArgs, promotion: &mut Promotion) -> Re
     let mut planned = planned.map_err(|why| {
         format!("{why}\nIf the source is lost, pass --allow-loss in place of its address.")
     })?;
+    if args.execute {
+        promotion.resume().await?;
+    }
     let checked = promotion.check(&mut planned).await;
     let state = checked.map_err(|why| format!("{why}\nNo topic is promoted."))?;
     print_line(format!(
@@ -90,13 +93,11 @@ async fn promote_as_planned(args: &PromoteArgs, promotion: &mut Promotion) -> Re
         counted(state.partitions(), "partition"),
         counted(state.groups(), "group"),
     ));
+    for remark in &state.remarks {
+        print_line(format!("Note: {}.", printable(remark)));
+    }
     if args.execute {
-        for group in promotion.execute_planned(&mut planned, &state).await? {
-            let group = printable(&group);
-            print_line(format!(
-                "The group {group} has members at the target, and keeps its offsets."
-            ));
-        }
+        promotion.execute_planned(&mut planned, &state).await?;
     }
     Ok(())
 }

@@ -41,6 +41,8 @@ pub(super) async fn run(args: &StatusArgs) -> Result<String, String> {
     Ok(if args.json {
         let topics = Vec::from_iter(topics.iter().map(topic_json));
         format!("{:#}\n", json!({ "topics": topics }))
+    } else if topics.is_empty() && !args.topics.is_empty() {
+        "No mirrored topic matches.\n".to_owned()
     } else if topics.is_empty() {
         "No topic is mirrored.\n".to_owned()
     } else {
@@ -93,7 +95,7 @@ fn text(topics: &[MirroredTopic]) -> String {
 
 fn group_row(topic: &MirroredTopic, group: &GroupReport) -> Vec<String> {
     let remark = if group.has_members {
-        "has members here, so its offsets are not copied".to_owned()
+        "reads here, so its offsets are not copied".to_owned()
     } else {
         printable(&group.problem)
     };

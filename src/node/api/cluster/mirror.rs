@@ -143,10 +143,12 @@ async fn set_offsets(ctx: &RequestContext, offsets: GroupOffsets) -> Result<(), 
         return Err(Refusal::new(ErrorCode::CoordinatorNotAvailable, words));
     }
     let group = offsets.group.clone();
-    ctx.broker
-        .groups
-        .send(&group, MirrorOffsets(offsets))
-        .await?
+    let is_ahead = ctx.broker.groups.send(&group, MirrorOffsets(offsets));
+    if is_ahead.await?? {
+        let words = "it has committed further at the target than at the source, which is kept";
+        return Err(Refusal::new(ErrorCode::OffsetOutOfRange, words));
+    }
+    Ok(())
 }
 
 /// Appends the batches of a source to the partitions that this broker leads, and returns where

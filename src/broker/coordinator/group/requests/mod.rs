@@ -77,7 +77,7 @@ define_requests! {
     DeleteTopicOffsets -> ();
     ExpireOffsets -> ();
     RaiseOffsets -> ();
-    MirrorOffsets -> Result<(), Refusal>;
+    MirrorOffsets -> Result<bool, Refusal>;
     RestoreOffsets -> Result<(), Refusal>;
     RestoreShareOffsets -> Result<PartitionFailures, Refusal>;
     FindStarts -> Vec<bool>;

@@ -171,7 +171,8 @@ pub struct DeleteTopicOffsets {
     pub(crate) topics: Vec<(Arc<str>, TopicId)>,
 }
 
-/// Sets the offsets of a group without members for a mirrored topic.
+/// Sets the offsets of a group for a mirrored topic that none of its members reads. Returns whether a
+/// client has committed a higher one here, which is kept.
 #[derive(Clone, Debug)]
 pub struct MirrorOffsets(pub GroupOffsets);
 
