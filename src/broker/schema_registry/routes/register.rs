@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use super::call::{Call, Done};
+use super::call::{Call, Done, number_at};
 use super::draft::{Draft, Parsed};
 use super::matching::{HAS_ALL_OPTIONS, Match, Wanted};
 use super::mode::Mode;
@@ -74,7 +74,11 @@ pub(super) fn register(call: &Call<'_>, subject: &str) -> Result<Done> {
     let state = call.state;
     let mut draft = Draft::read(call)?;
     let config = Config::of(call, Some(subject));
-    let mode = Mode::of(state, Some(subject));
+    let mode = match Mode::of(state, Some(subject)) {
+        // The mirror imports in this way, so that it leaves no mode behind if it is killed.
+        Mode::ReadWrite if call.flag("import") => Mode::Import,
+        mode => mode,
+    };
     let is_import = mode == Mode::Import;
     // Some clients send 0 for no id.
     draft.id = draft.id.filter(|it| is_import || *it != 0);
@@ -258,6 +262,9 @@ fn add(
         is_deleted: false,
         other_fields,
     };
+    if call.flag("import") && call.flag("dryRun") {
+        return Ok(reads::describe(call, None, &version)?.into());
+    }
     let mut records = vec![version.to_record(subject)];
 
     // If this schema had earlier versions in the subject that are soft-deleted, they are now
@@ -274,4 +281,19 @@ fn add(
         .with_new(Some(format_args!("version {number}, id {id}")));
     let body = reads::describe(call, None, &version)?;
     Ok(Done::changing(body, records, change).showing((subject, &version)))
+}
+
+/// Keeps the ids up to the one in the request for imports, so that registrations get higher ones.
+pub(super) fn reserve_ids(call: &Call<'_>) -> Result<Done> {
+    call.authorize(Operation::AlterConfigs, None)?;
+    let id: Option<i32> = number_at(&call.body()?, "id")?;
+    let id = id.ok_or_else(|| Error::wrong_field("id", "a number"))?;
+    let highest = Json::object([("id", id.max(call.state.highest_id).into())]);
+    if id <= call.state.highest_id {
+        return Ok(highest.into());
+    }
+    Mode::of(call.state, None).check_writable(None)?;
+    let records = vec![Key::HighestId.with_value(&highest)];
+    let change = Change::new("reserved ids of schemas", "all subjects").with_new(Some(id));
+    Ok(Done::changing(highest, records, change))
 }

@@ -97,6 +97,10 @@ pub(crate) fn execute(environment: Environment<'_>, request: &Request) -> Result
         ["subjects"] => get(method, || reads::subjects(call)),
         ["subjects", subject, rest @ ..] => of_subject(call, method, subject, rest),
         ["schemas"] => get(method, || reads::schemas(call)),
+        ["schemas", "highest-id"] => match method {
+            "PUT" => register::reserve_ids(call),
+            _ => Err(Error::wrong_method()),
+        },
         ["schemas", "ids", id, rest @ ..] => {
             let id = id.parse().map_err(|_| Error::no_route())?;
             match rest {

@@ -7,6 +7,7 @@ use clap::Args;
 use crate::access::Access;
 use barnabas_client::ClusterOptions;
 use barnabas_mirror::Selection;
+use barnabas_tool_support::defaults;
 use barnabas_tool_support::session::ClientProperties;
 
 const CLIENT_ID: &str = "barnabas-mirror";
@@ -72,6 +73,14 @@ impl TargetArgs {
         };
         access.options()
     }
+
+    pub(super) fn properties(&self) -> Result<ClientProperties, String> {
+        let file = self
+            .command_config
+            .clone()
+            .or_else(defaults::command_config);
+        ClientProperties::read(file.as_deref()).map_err(|why| format!("--command-config: {why}"))
+    }
 }
 
 impl SourceArgs {
@@ -82,13 +91,18 @@ impl SourceArgs {
     /// The defaults of the tools do not apply: they name the target, and its credentials.
     pub(super) fn options(&self) -> Result<ClusterOptions, String> {
         let failed = |why| format!("--source-config: {why}");
-        let properties = ClientProperties::read(self.source_config.as_deref()).map_err(failed)?;
+        let properties = self.properties()?;
         let servers = self.source_server.as_deref();
         let servers = servers.or_else(|| properties.get("bootstrap.servers"));
         let servers = servers.ok_or("name the source with --source-server")?;
         properties
             .cluster_options(servers, CLIENT_ID)
             .map_err(failed)
+    }
+
+    pub(super) fn properties(&self) -> Result<ClientProperties, String> {
+        let properties = ClientProperties::read(self.source_config.as_deref());
+        properties.map_err(|why| format!("--source-config: {why}"))
     }
 }
 

@@ -5,6 +5,7 @@ use std::time::Duration;
 use clap::Args;
 
 use super::arguments::{GroupArgs, SourceArgs, TargetArgs};
+use super::extras::ExtraArgs;
 use crate::signals::stop_signal;
 use crate::values;
 use barnabas_base::logging::info;
@@ -34,6 +35,8 @@ pub(super) struct CopyArgs {
     exclude_topics: Vec<String>,
     #[command(flatten)]
     groups: GroupArgs,
+    #[command(flatten)]
+    extras: ExtraArgs,
     /// The replicas of new topics. [default: as at the source, but at most one for each broker]
     #[arg(long, value_name = "COUNT", value_parser = clap::value_parser!(i16).range(1..))]
     replication_factor: Option<i16>,
@@ -54,9 +57,18 @@ pub(super) async fn run(args: &CopyArgs) -> Result<String, String> {
     let copy = async {
         let source = settings.source.bootstrap_servers.clone();
         let target = settings.target.bootstrap_servers.clone();
+        let extras = args
+            .extras
+            .connect(&args.source, &args.target, &settings.groups);
+        let extras = Box::pin(extras).await?;
         let mirror = Mirror::start(settings).await?;
         info!("mirroring from {source} to {target}");
-        match mirror.run().await {}
+        let extras = Box::pin(extras.run(mirror.copied_topics(), args.interval));
+        tokio::select! {
+            biased;
+            never = extras => match never {},
+            never = mirror.run() => match never {},
+        }
     };
     tokio::select! {
         biased;

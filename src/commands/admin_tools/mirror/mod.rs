@@ -3,11 +3,20 @@
 //! - `arguments`: the options that several of them share.
 //! - `copy`: the running mirror.
 //! - `status`, `promote`, `reverse`: one subcommand each.
+//! - `extras`: runs the copies of ACLs and schemas; `scope`: the topics that they concern.
+//! - `acls`: copies ACLs; `acl_plan`: decides which.
+//! - `schemas`: copies schemas; `registry`: its requests.
 
+mod acl_plan;
+mod acls;
 mod arguments;
 mod copy;
+mod extras;
 mod promote;
+mod registry;
 mod reverse;
+mod schemas;
+mod scope;
 mod status;
 
 use std::process::ExitCode;

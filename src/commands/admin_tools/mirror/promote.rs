@@ -5,6 +5,7 @@ use std::time::Duration;
 use clap::Args;
 
 use super::arguments::{GroupArgs, SourceArgs, TargetArgs, TopicArgs};
+use super::extras::ExtraArgs;
 use super::status::{count, delay};
 use crate::values;
 use barnabas_base::text::printable;
@@ -24,8 +25,10 @@ pub(super) struct PromoteArgs {
     topics: TopicArgs,
     #[command(flatten)]
     groups: GroupArgs,
+    #[command(flatten)]
+    extras: ExtraArgs,
     /// Do without the source, after a disaster, and say what may be lost.
-    #[arg(long, conflicts_with_all = ["source_server", "source_config", "quiet_time", "timeout", "groups", "exclude_groups"])]
+    #[arg(long, conflicts_with_all = ["source_server", "source_config", "quiet_time", "timeout", "groups", "exclude_groups", "acls", "source_registry"])]
     allow_loss: bool,
     /// How long the source must get no record and no commit.
     #[arg(long, value_name = "TIME", value_parser = values::interval, default_value = "5s")]
@@ -79,15 +82,22 @@ pub(super) async fn run(args: &PromoteArgs) -> Result<String, String> {
 async fn promote_as_planned(args: &PromoteArgs, promotion: &mut Promotion) -> Result<(), String> {
     let source = args.source.options()?;
     let groups = args.groups.selection()?;
-    let planned = PlannedMove::connect(&source, groups, args.quiet_time, args.timeout).await;
+    let planned =
+        PlannedMove::connect(&source, groups.clone(), args.quiet_time, args.timeout).await;
     let mut planned = planned.map_err(|why| {
         format!("{why}\nIf the source is lost, pass --allow-loss in place of its address.")
     })?;
+    let unpromoted = |why| format!("{why}\nNo topic is promoted.");
+    let extras = Box::pin(args.extras.connect(&args.source, &args.target, &groups));
+    let extras = extras.await.map_err(unpromoted)?;
     if args.execute {
         promotion.resume().await?;
     }
-    let checked = promotion.check(&mut planned).await;
-    let state = checked.map_err(|why| format!("{why}\nNo topic is promoted."))?;
+    let state = promotion.check(&mut planned).await.map_err(unpromoted)?;
+    if args.execute {
+        let copied = Box::pin(extras.copy_once(promotion.names().into_iter().collect()));
+        copied.await.map_err(unpromoted)?;
+    }
     print_line(format!(
         "The source has stopped changing, and nothing is missing: {}, {}.",
         counted(state.partitions(), "partition"),

@@ -1,0 +1,149 @@
+//! `barnabas mirror --acls`.
+
+use std::collections::BTreeSet;
+
+use kafka_protocol::messages::create_acls_request::AclCreation;
+use protocol_tests::acls::{self, ALLOW_EVERYONE, AUTHORIZER, acl};
+use protocol_tests::mirror::{stop, wait_for_output};
+use protocol_tests::skip_unless_barnabas;
+use protocol_tests::wait::{LIMIT, poll};
+use protocol_tests::wire::{Connection, str_bytes};
+
+use super::pair::{Pair, commit, wait_for_end, write};
+
+const AS_SUPER_USER: &[(&str, &str)] = &[AUTHORIZER, ("super.users", "User:ANONYMOUS")];
+const GUARDED: &[(&str, &str)] = &[AUTHORIZER, ALLOW_EVERYONE];
+
+/// Parses a user's name, followed by what `acl` takes.
+fn rule(text: &str) -> AclCreation {
+    let (user, rest) = text.split_once(' ').unwrap();
+    acl(rest).with_principal(str_bytes(&format!("User:{user}")))
+}
+
+fn create(client: &mut Connection, rules: &[&str]) {
+    acls::create(client, rules.iter().map(|it| rule(it)));
+}
+
+/// Waits until a cluster has exactly these ACLs.
+#[track_caller]
+fn expect(client: &mut Connection, rules: &[&[&str]]) {
+    let wanted = rules.concat().into_iter().map(rule).map(|it| {
+        let pattern = (it.resource_type, it.resource_pattern_type, it.resource_name);
+        (pattern, it.principal, it.operation, it.permission_type)
+    });
+    let wanted = BTreeSet::from_iter(wanted);
+    let mut found = BTreeSet::new();
+    poll(LIMIT, || {
+        found.clear();
+        for of in acls::describe_all(client).resources {
+            for it in of.acls {
+                let pattern = (of.resource_type, of.pattern_type, of.resource_name.clone());
+                found.insert((pattern, it.principal, it.operation, it.permission_type));
+            }
+        }
+        (found == wanted).then_some(())
+    });
+    assert_eq!(found, wanted);
+}
+
+#[test]
+fn the_acls_of_what_is_copied_are_created_and_revoked_until_its_promotion() {
+    skip_unless_barnabas!();
+    let pair = Pair::start_with(AS_SUPER_USER, AS_SUPER_USER);
+    let (mut source, mut target) = pair.connect();
+    for topic in ["orders", "pay.eu", "other"] {
+        source.create_topic(topic, 1);
+    }
+    commit(&mut source, "shop-1", "orders", 0);
+    let lasting = [
+        "ann Allow Write Topic orders",
+        "ann Allow Read Topic pay....",
+        "ann Deny Read Topic pay.secret",
+        "bob Allow Describe Topic *",
+        "ann Allow Read Group shop...",
+        "bob Allow Read Group *",
+        "ann Allow Write TransactionalId tx...",
+    ];
+    let revoked = ["cat Allow Read Topic orders", "bob Deny All Topic pay.eu"];
+    let unrelated = [
+        "ann Allow All Cluster",
+        "ann Allow Read Topic other",
+        "ann Allow Read Group billing",
+        "ann Allow Read Group bill...",
+    ];
+    create(&mut source, &[&lasting[..], &revoked, &unrelated].concat());
+    let own = ["dan Allow Read Topic orders"];
+    create(&mut target, &own);
+
+    let chosen = "--groups shop-[0-9]+ --acls";
+    let mirror = pair.sites.start(&format!("--topics orders,pay.* {chosen}"));
+    expect(&mut target, &[&lasting, &revoked, &own]);
+    wait_for_output(&mirror, "only the target has the ACL [ALLOW User:dan");
+    for text in revoked {
+        acls::delete(&mut source, rule(text));
+    }
+    expect(&mut target, &[&lasting, &own]);
+
+    let promote = "promote --source-server SOURCE --quiet-time 200ms --execute";
+    pair.sites
+        .expect(&format!("{promote} --topics orders"), 0, &[]);
+    wait_for_output(&mirror, "left alone");
+    acls::delete(&mut source, rule(lasting[0]));
+    let later = ["cat Allow Read Topic pay.eu"];
+    create(&mut source, &["ann Deny All Topic orders", later[0]]);
+    expect(&mut target, &[&lasting, &own, &later]);
+
+    stop(&mirror);
+    let last = ["cat Allow Write Topic pay.eu"];
+    create(&mut source, &last);
+    pair.sites
+        .expect(&format!("{promote} --all {chosen}"), 0, &["writable now"]);
+    expect(&mut target, &[&lasting, &own, &later, &last]);
+}
+
+#[test]
+fn missing_rights_are_named_and_no_copied_acl_locks_out_the_mirror() {
+    skip_unless_barnabas!();
+    let pair = Pair::start_with(AS_SUPER_USER, GUARDED);
+    let (mut source, mut target) = pair.connect();
+    source.create_topic("t", 1);
+    let command = "--source-server SOURCE --topics t --acls";
+    create(
+        &mut target,
+        &["ANONYMOUS Allow Alter Cluster", "ann Allow Alter Cluster"],
+    );
+    let own = ["ANONYMOUS Allow All Topic t", "ann Allow Alter Cluster"];
+    create(&mut target, &own[..1]);
+    let copied = ["bob Allow Read Topic t", "* Deny Delete Topic t"];
+    let withheld = [
+        "* Deny Write Topic t",
+        "bob Allow Write Topic t",
+        "ANONYMOUS Deny Write Topic *",
+    ];
+    create(&mut source, &[&copied[..], &withheld].concat());
+
+    let mirror = pair.sites.start("--topics t --acls");
+    let operator = ["ANONYMOUS Allow Alter Cluster"];
+    expect(&mut target, &[&operator, &own, &copied]);
+    wait_for_output(&mirror, "would lock out an operator");
+    write(&mut source, "t", "a", 0..3);
+    wait_for_end(&mut target, "t", 3);
+    stop(&mirror);
+
+    create(&mut target, &["ANONYMOUS Allow Describe Cluster"]);
+    acls::delete(&mut target, rule(operator[0]));
+    pair.sites
+        .expect(command, 1, &["needs Alter on the cluster at the target"]);
+}
+
+#[test]
+fn a_side_without_an_authorizer_or_without_the_right_to_describe_is_named() {
+    skip_unless_barnabas!();
+    let pair = Pair::start_with(GUARDED, &[]);
+    let command = "--source-server SOURCE --topics t --acls";
+    pair.sites
+        .expect(command, 1, &["an authorizer, and the target has none"]);
+    create(&mut pair.connect().0, &["ann Allow Alter Cluster"]);
+    pair.sites
+        .expect(command, 1, &["needs Describe on the cluster at the source"]);
+}

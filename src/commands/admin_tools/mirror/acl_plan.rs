@@ -1,0 +1,207 @@
+//! Decides which ACLs of the source the target gets, and which it loses again; without I/O.
+//!
+//! - An ACL is chosen if its pattern covers a copied topic, a chosen group or any transactional id.
+//! - A DENY is also chosen if it makes an exception from a chosen ALLOW.
+//! - Only an ACL that this run has chosen is deleted, so that the target keeps its own ones.
+//! - An *operator* is a principal whose ACL allows it to alter the target's cluster, as that of the
+//!   mirror must. It loses no right. That opens no door, since it could grant itself any.
+
+use std::collections::BTreeSet;
+use std::ops::Bound;
+
+use super::scope::Scope;
+use barnabas_base::text::printable;
+use barnabas_mirror::Selection;
+use barnabas_security::acl::{Acl, OperationCode, PatternType, Permission, ResourceType, WILDCARD};
+use barnabas_security::subjects::SUBJECT_PREFIX;
+
+const EVERYONE: &str = "User:*";
+
+/// The resources whose ACLs are copied.
+pub(super) struct Chosen<'a> {
+    pub(super) scope: &'a Scope,
+    pub(super) groups: &'a Selection,
+    /// The chosen groups that exist. A regular expression does not show which prefixes it covers.
+    pub(super) known_groups: BTreeSet<String>,
+    pub(super) with_subjects: bool,
+}
+
+#[derive(Debug, Default)]
+pub(super) struct Plan {
+    /// The ACLs of the source that the target should have.
+    pub(super) wanted: Vec<Acl>,
+    /// Those of them that it lacks.
+    pub(super) missing: Vec<Acl>,
+    /// Those that were wanted earlier, and that only the target still has.
+    pub(super) revoked: Vec<Acl>,
+    /// A DENY that would bind an operator, or an ALLOW that is wrong without it.
+    pub(super) withheld: Vec<Acl>,
+    /// An ALLOW that only the target has. It may have been revoked while no mirror ran.
+    pub(super) foreign: Vec<Acl>,
+}
+
+impl Plan {
+    /// `copied` has the ACLs that earlier plans wanted.
+    pub(super) fn new(
+        chosen: &Chosen<'_>,
+        source: &BTreeSet<Acl>,
+        target: &BTreeSet<Acl>,
+        copied: &BTreeSet<Acl>,
+    ) -> Self {
+        let operators = target.iter().filter(|it| makes_operator(it));
+        let operators = BTreeSet::from_iter(operators.map(|it| it.principal.as_str()));
+        let (denials, grants): (Vec<_>, Vec<_>) = source.iter().partition(|it| is_denial(it));
+        let grants = Vec::from_iter(grants.into_iter().filter(|it| chosen.covers(it)));
+        let wide = Vec::from_iter(grants.iter().filter(|it| prefix_of(it).is_some()));
+        let is_exception = |denial: &Acl| {
+            wide.iter().any(|it| overlap(it, denial)) && !chosen.is_left_alone(denial)
+        };
+
+        let mut plan = Self::default();
+        let mut skipped_for_all = Vec::new();
+        for denial in denials {
+            if !chosen.covers(denial) && !is_exception(denial) {
+                continue;
+            }
+            if !operators.is_empty() && stops_every_mirror(denial) {
+                skipped_for_all.push(denial);
+                plan.withheld.push(denial.clone());
+            } else if denial.principal != EVERYONE && operators.contains(&*denial.principal) {
+                plan.withheld.push(denial.clone());
+            } else {
+                plan.wanted.push(denial.clone());
+            }
+        }
+        for grant in grants {
+            if skipped_for_all.iter().any(|it| overrides(it, grant)) {
+                plan.withheld.push(grant.clone());
+            } else {
+                plan.wanted.push(grant.clone());
+            }
+        }
+        plan.withheld.retain(|it| !target.contains(it));
+        let missing = plan.wanted.iter().filter(|it| !target.contains(it));
+        plan.missing = missing.cloned().collect();
+
+        for acl in target.difference(source) {
+            let is_of_operator = !is_denial(acl) && operators.contains(&*acl.principal);
+            if is_of_operator || chosen.is_left_alone(acl) {
+                continue;
+            }
+            if copied.contains(acl) {
+                plan.revoked.push(acl.clone());
+            } else if !is_denial(acl) && chosen.covers(acl) {
+                plan.foreign.push(acl.clone());
+            }
+        }
+        plan
+    }
+}
+
+impl Chosen<'_> {
+    fn covers(&self, acl: &Acl) -> bool {
+        let name = &acl.resource_name;
+        match acl.resource_type {
+            ResourceType::TOPIC if name.starts_with(SUBJECT_PREFIX) => self.with_subjects,
+            ResourceType::TOPIC => covers_any(acl, &self.scope.copied),
+            ResourceType::GROUP => {
+                prefix_of(acl) == Some("")
+                    || self.groups.contains(name)
+                    || covers_any(acl, &self.known_groups)
+            }
+            ResourceType::TRANSACTIONAL_ID => true,
+            _ => false,
+        }
+    }
+
+    /// Whether an ACL is about a promoted topic, and about no copied one.
+    fn is_left_alone(&self, acl: &Acl) -> bool {
+        acl.resource_type == ResourceType::TOPIC
+            && covers_any(acl, &self.scope.promoted)
+            && !self.covers(acl)
+    }
+}
+
+/// An ACL in the log and in messages.
+pub(super) fn describe(acl: &Acl) -> String {
+    let text = format!(
+        "[{} {} from {} to {} the {} {} {}]",
+        acl.permission,
+        acl.principal,
+        acl.host,
+        acl.operation,
+        acl.pattern_type,
+        acl.resource_type,
+        acl.resource_name
+    );
+    printable(&text)
+}
+
+fn is_denial(acl: &Acl) -> bool {
+    acl.permission == Permission::DENY
+}
+
+fn makes_operator(acl: &Acl) -> bool {
+    acl.resource_type == ResourceType::CLUSTER
+        && !is_denial(acl)
+        && [OperationCode::ALL, OperationCode::ALTER].contains(&acl.operation)
+}
+
+/// Whether a DENY takes from everyone a right that the mirror needs at the target, as one does that
+/// freezes the source's topics before a move.
+fn stops_every_mirror(denial: &Acl) -> bool {
+    let needed: &[OperationCode] = match denial.resource_type {
+        ResourceType::TOPIC => &[
+            OperationCode::ALL,
+            OperationCode::CREATE,
+            OperationCode::ALTER,
+            OperationCode::ALTER_CONFIGS,
+            OperationCode::WRITE,
+            OperationCode::DESCRIBE,
+            OperationCode::DESCRIBE_CONFIGS,
+        ],
+        ResourceType::GROUP => &[
+            OperationCode::ALL,
+            OperationCode::READ,
+            OperationCode::DESCRIBE,
+        ],
+        _ => &[],
+    };
+    denial.principal == EVERYONE && denial.host == WILDCARD && needed.contains(&denial.operation)
+}
+
+/// Whether a DENY for everyone refuses something that an ALLOW grants or implies.
+fn overrides(denial: &Acl, grant: &Acl) -> bool {
+    let is_implied = match denial.operation {
+        OperationCode::ALL | OperationCode::DESCRIBE => true,
+        OperationCode::DESCRIBE_CONFIGS => grant.operation == OperationCode::ALTER_CONFIGS,
+        _ => false,
+    };
+    let is_named = [OperationCode::ALL, denial.operation].contains(&grant.operation);
+    (is_implied || is_named) && overlap(denial, grant)
+}
+
+/// The beginning of all names that a pattern covers; `None` if it covers only one.
+fn prefix_of(acl: &Acl) -> Option<&str> {
+    if acl.pattern_type == PatternType::PREFIXED {
+        return Some(&acl.resource_name);
+    }
+    (acl.resource_name == WILDCARD).then_some("")
+}
+
+fn covers_any(acl: &Acl, names: &BTreeSet<String>) -> bool {
+    let Some(prefix) = prefix_of(acl) else {
+        return names.contains(&acl.resource_name);
+    };
+    let mut following = names.range::<str, _>((Bound::Included(prefix), Bound::Unbounded));
+    following.next().is_some_and(|it| it.starts_with(prefix))
+}
+
+/// Whether both patterns cover some resource.
+fn overlap(a: &Acl, b: &Acl) -> bool {
+    let includes = |outer: &Acl, inner: &Acl| {
+        let name = &inner.resource_name;
+        prefix_of(outer).map_or(*name == outer.resource_name, |it| name.starts_with(it))
+    };
+    a.resource_type == b.resource_type && (includes(a, b) || includes(b, a))
+}

@@ -1,0 +1,213 @@
+//! Copies ACLs: reads both sides, and makes the changes that `acl_plan` decides.
+
+use std::collections::BTreeSet;
+
+use super::acl_plan::{Chosen, Plan, describe};
+use super::scope::{Scope, connect, fail_on};
+use barnabas_admin::acls::AclFilter;
+use barnabas_admin::groups::GroupFilter;
+use barnabas_admin::{Admin, Outcome};
+use barnabas_base::logging::{info, warn};
+use barnabas_client::{ClientError, ClusterOptions};
+use barnabas_mirror::Selection;
+use barnabas_protocol::error::ErrorCode;
+use barnabas_security::acl::{Acl, PatternType, Permission, ResourceType};
+
+const LOGGER: &str = "barnabas::mirror";
+
+/// The ACLs in one request, which is well below the controller's limit on records.
+const CHANGES_MAX: usize = 1000;
+/// The ACLs of one kind that the log names.
+const NAMED_MAX: usize = 20;
+
+pub(super) struct AclCopier {
+    source: Admin,
+    target: Admin,
+    source_cluster_id: Option<String>,
+    groups: Selection,
+    with_subjects: bool,
+    /// The ACLs that this run has chosen at the source. Only these are ever deleted.
+    copied: BTreeSet<Acl>,
+    /// The remarks that the log has already.
+    remarks: BTreeSet<String>,
+}
+
+impl AclCopier {
+    /// Fails if a side has no authorizer, or if a right is missing.
+    pub(super) async fn connect(
+        source: ClusterOptions,
+        target: ClusterOptions,
+        groups: Selection,
+        with_subjects: bool,
+    ) -> Result<Self, String> {
+        let mut source = connect("the source", source).await?;
+        let mut target = connect("the target", target).await?;
+        read("the source", &mut source).await?;
+        read("the target", &mut target).await?;
+        check_right_to_alter(&mut target).await?;
+        Ok(Self {
+            source_cluster_id: cluster_id(&mut source).await?,
+            source,
+            target,
+            groups,
+            with_subjects,
+            copied: BTreeSet::new(),
+            remarks: BTreeSet::new(),
+        })
+    }
+
+    pub(super) async fn copy(&mut self, scope: &Scope) -> Result<(), String> {
+        let at_source = read("the source", &mut self.source).await?;
+        // An empty cluster in place of a lost one would seem to have revoked everything.
+        if cluster_id(&mut self.source).await? != self.source_cluster_id {
+            return Err("another cluster has taken the address of the source".to_owned());
+        }
+        let at_target = read("the target", &mut self.target).await?;
+        let chosen = Chosen {
+            scope,
+            groups: &self.groups,
+            known_groups: list_groups(&mut self.source, &self.groups, &at_source).await?,
+            with_subjects: self.with_subjects,
+        };
+        let plan = Plan::new(&chosen, &at_source, &at_target, &self.copied);
+        self.copied
+            .retain(|it| at_source.contains(it) || at_target.contains(it));
+        self.copied.extend(plan.wanted.iter().cloned());
+        self.remark(&plan);
+
+        // Whatever restricts comes first, and a failure ends the round. So the target never allows
+        // more than it did before, or than the source does.
+        let only = |acls: &[Acl], permission| {
+            Vec::from_iter(
+                acls.iter()
+                    .filter(|it| it.permission == permission)
+                    .cloned(),
+            )
+        };
+        let denials = self.create(&only(&plan.missing, Permission::DENY)).await;
+        self.delete(&only(&plan.revoked, Permission::ALLOW)).await?;
+        denials?;
+        let grants = self.create(&only(&plan.missing, Permission::ALLOW)).await;
+        self.delete(&only(&plan.revoked, Permission::DENY)).await?;
+        grants
+    }
+
+    /// Logs once what differs between the sides on purpose.
+    fn remark(&mut self, plan: &Plan) {
+        let withheld = plan.withheld.iter().take(NAMED_MAX).map(|it| {
+            let acl = describe(it);
+            format!(
+                "the ACL {acl} is not copied: it is a DENY that would lock out an operator of the \
+                 target, or an ALLOW that such a DENY overrides"
+            )
+        });
+        let foreign = plan.foreign.iter().take(NAMED_MAX).map(|it| {
+            let acl = describe(it);
+            format!("only the target has the ACL {acl}. It stays; delete it if it was revoked")
+        });
+        let remarks = BTreeSet::from_iter(withheld.chain(foreign));
+        for remark in remarks.difference(&self.remarks) {
+            warn!("{remark}");
+        }
+        self.remarks = remarks;
+    }
+
+    async fn create(&mut self, acls: &[Acl]) -> Result<(), String> {
+        let mut problems = Vec::new();
+        for chunk in acls.chunks(CHANGES_MAX) {
+            let outcomes = self.target.create_acls(chunk).await;
+            problems.extend(refusals("created", chunk, outcomes)?);
+        }
+        fail_on(problems)
+    }
+
+    async fn delete(&mut self, acls: &[Acl]) -> Result<(), String> {
+        let mut problems = Vec::new();
+        for chunk in acls.chunks(CHANGES_MAX) {
+            let filters = Vec::from_iter(chunk.iter().map(AclFilter::only));
+            let outcomes = self.target.delete_acls(&filters).await;
+            problems.extend(refusals("deleted", chunk, outcomes)?);
+        }
+        fail_on(problems)
+    }
+}
+
+async fn read(side: &str, admin: &mut Admin) -> Result<BTreeSet<Acl>, String> {
+    match admin.describe_acls(AclFilter::ALL).await {
+        Ok(acls) => Ok(acls.into_iter().collect()),
+        Err(ClientError::Refused {
+            code: ErrorCode::SecurityDisabled,
+            ..
+        }) => Err(format!("--acls needs an authorizer, and {side} has none")),
+        Err(ClientError::Refused {
+            code: ErrorCode::ClusterAuthorizationFailed,
+            ..
+        }) => Err(format!("--acls needs Describe on the cluster at {side}")),
+        Err(why) => Err(format!("{side} does not list its ACLs: {why}")),
+    }
+}
+
+/// No topic can have the name in this filter, so the request only tests the right.
+async fn check_right_to_alter(target: &mut Admin) -> Result<(), String> {
+    let nothing = AclFilter {
+        resource_type: ResourceType::TOPIC,
+        resource_name: Some("a test of the mirror's rights"),
+        pattern_type: PatternType::LITERAL,
+        ..AclFilter::ALL
+    };
+    let outcomes = target.delete_acls(&[nothing]).await;
+    let outcomes = outcomes.map_err(|why| format!("the target: {why}"))?;
+    match outcomes.into_iter().find_map(Result::err) {
+        None => Ok(()),
+        Some(why) if why.code == ErrorCode::ClusterAuthorizationFailed => {
+            Err("--acls needs Alter on the cluster at the target".to_owned())
+        }
+        Some(why) => Err(format!("the target: {}", why.message_or_default())),
+    }
+}
+
+async fn cluster_id(source: &mut Admin) -> Result<Option<String>, String> {
+    let metadata = source.metadata(Some(&[])).await;
+    let metadata = metadata.map_err(|why| format!("the source: {why}"))?;
+    Ok(metadata.cluster_id)
+}
+
+/// The chosen groups that exist. They are listed only if the prefix of an ACL needs them.
+async fn list_groups(
+    source: &mut Admin,
+    chosen: &Selection,
+    acls: &BTreeSet<Acl>,
+) -> Result<BTreeSet<String>, String> {
+    let is_undecided = |it: &Acl| {
+        it.resource_type == ResourceType::GROUP
+            && it.pattern_type == PatternType::PREFIXED
+            && !chosen.contains(&it.resource_name)
+    };
+    if !acls.iter().any(is_undecided) {
+        return Ok(BTreeSet::new());
+    }
+    let listed = source.list_groups(GroupFilter::default()).await;
+    let listed = listed.map_err(|why| format!("the source does not list its groups: {why}"))?;
+    let ids = listed.into_iter().map(|it| it.id);
+    Ok(ids.filter(|it| chosen.contains(it)).collect())
+}
+
+/// Logs the changes that were made, and returns a sentence for each other one.
+fn refusals(
+    verb: &str,
+    acls: &[Acl],
+    outcomes: Result<Vec<Outcome>, ClientError>,
+) -> Result<Vec<String>, String> {
+    let outcomes = outcomes.map_err(|why| format!("the target: {why}"))?;
+    let mut problems = Vec::new();
+    for (acl, outcome) in acls.iter().map(describe).zip(outcomes) {
+        match outcome {
+            Ok(()) => info!("{verb} the ACL {acl}"),
+            Err(why) => problems.push(format!(
+                "the ACL {acl} cannot be {verb} at the target: {}",
+                why.message_or_default()
+            )),
+        }
+    }
+    Ok(problems)
+}

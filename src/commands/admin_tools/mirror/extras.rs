@@ -1,0 +1,143 @@
+//! What a mirror copies only on request: ACLs and schemas. Each is copied in rounds, beside the
+//! records and independently of the other.
+
+use std::collections::BTreeSet;
+use std::convert::Infallible;
+use std::future::pending;
+use std::time::Duration;
+
+use clap::Args;
+
+use super::acls::AclCopier;
+use super::arguments::{SourceArgs, TargetArgs};
+use super::registry::Registry;
+use super::schemas::SchemaCopier;
+use super::scope::{Scope, ScopeReader};
+use barnabas_base::logging::warn;
+use barnabas_mirror::Selection;
+use barnabas_os::clock;
+
+const LOGGER: &str = "barnabas::mirror";
+
+/// The pause after a round is at least this many times its duration, which spares a slow source.
+const PAUSE_FACTOR: u32 = 4;
+/// The longest such pause, so that a timeout does not delay the next round for long.
+const ADDED_PAUSE_MAX: Duration = Duration::from_secs(30);
+
+#[derive(Debug, Args)]
+pub(super) struct ExtraArgs {
+    /// Also copy the ACLs of the topics, of the groups and of transactional ids.
+    #[arg(long)]
+    acls: bool,
+    /// Also copy the schemas of this registry, with their ids. Its credentials are in --source-config.
+    #[arg(long, value_name = "URL", requires = "registry")]
+    source_registry: Option<String>,
+    /// The schema registry of the target. Its credentials are in --command-config.
+    #[arg(long, alias = "schema-registry", value_name = "URL")]
+    registry: Option<String>,
+}
+
+/// The requested copiers, which have passed the checks of their start.
+pub(super) struct Extras {
+    acls: Option<(AclCopier, ScopeReader)>,
+    schemas: Option<(SchemaCopier, ScopeReader)>,
+}
+
+impl ExtraArgs {
+    /// Checks addresses, rights and the ids of schemas, and changes nothing.
+    pub(super) async fn connect(
+        &self,
+        source: &SourceArgs,
+        target: &TargetArgs,
+        groups: &Selection,
+    ) -> Result<Extras, String> {
+        let mut extras = Extras {
+            acls: None,
+            schemas: None,
+        };
+        if let Some(url) = &self.registry {
+            let source_url = self.source_registry.as_deref();
+            let source_url = source_url.ok_or("--registry needs --source-registry")?;
+            let copier = SchemaCopier::connect(
+                Registry::new("the source's registry", source_url, &source.properties()?)?,
+                Registry::new("the target's registry", url, &target.properties()?)?,
+            );
+            let copier = copier.await?;
+            extras.schemas = Some((copier, ScopeReader::connect(target.options()?).await?));
+        }
+        if self.acls {
+            let with_subjects = extras.schemas.is_some();
+            let copier = AclCopier::connect(
+                source.options()?,
+                target.options()?,
+                groups.clone(),
+                with_subjects,
+            );
+            let copier = copier.await?;
+            extras.acls = Some((copier, ScopeReader::connect(target.options()?).await?));
+        }
+        Ok(extras)
+    }
+}
+
+impl Extras {
+    /// Copies until the future is dropped, which is safe at any time.
+    pub(super) async fn run(
+        self,
+        copied_topics: impl Fn() -> BTreeSet<String>,
+        interval: Duration,
+    ) -> Infallible {
+        let acls = async {
+            let Some((mut copier, scopes)) = self.acls else {
+                return pending().await;
+            };
+            let round = async |scope: &Scope| copier.copy(scope).await;
+            repeat("ACLs", scopes, &copied_topics, interval, round).await
+        };
+        let schemas = async {
+            let Some((mut copier, scopes)) = self.schemas else {
+                return pending().await;
+            };
+            let round = async |scope: &Scope| copier.copy_changes(scope, interval).await;
+            repeat("schemas", scopes, &copied_topics, interval, round).await
+        };
+        tokio::select! {
+            biased;
+            never = acls => never,
+            never = schemas => never,
+        }
+    }
+
+    /// Copies everything once, before these topics are promoted.
+    pub(super) async fn copy_once(self, topics: BTreeSet<String>) -> Result<(), String> {
+        if let Some((mut copier, mut scopes)) = self.schemas {
+            copier.copy_all(&scopes.read(topics.clone()).await?).await?;
+        }
+        if let Some((mut copier, mut scopes)) = self.acls {
+            copier.copy(&scopes.read(topics).await?).await?;
+        }
+        Ok(())
+    }
+}
+
+async fn repeat(
+    what: &str,
+    mut scopes: ScopeReader,
+    copied_topics: &impl Fn() -> BTreeSet<String>,
+    interval: Duration,
+    mut round: impl AsyncFnMut(&Scope) -> Result<(), String>,
+) -> Infallible {
+    loop {
+        let started = clock::now();
+        let result = match scopes.read(copied_topics()).await {
+            Ok(scope) if scope.is_move_over() => Ok(()),
+            Ok(scope) => round(&scope).await,
+            Err(why) => Err(why),
+        };
+        for line in result.err().iter().flat_map(|it| it.lines()) {
+            warn!("not all {what} are copied: {line}");
+        }
+        let sparing = (clock::now() - started) * PAUSE_FACTOR;
+        clock::sleep(interval.max(sparing.min(ADDED_PAUSE_MAX))).await;
+    }
+}
