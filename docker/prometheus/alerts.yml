@@ -213,6 +213,19 @@ groups:
         annotations:
           summary: '{{ $labels.instance }} knows of no complete backup from the last minute.'
 
+      - alert: BarnabasMirrorBehind
+        expr: |
+          group by (job, topic) (
+            barnabas_mirror_delay_seconds{job=~"barnabas.*"} > 5 * 60
+            or barnabas_mirror_stopped_partitions{job=~"barnabas.*"} > 0
+            or barnabas_mirror_up{job=~"barnabas.*"} == 0
+          )
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: 'The copy of {{ $labels.topic }} is far behind its source, has stopped, or has no mirror.'
+
   - name: barnabas-clients
     rules:
       # The rules on rates wait for twice their range, so that one burst is no alert. They therefore do not

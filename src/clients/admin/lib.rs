@@ -37,6 +37,7 @@ pub mod group_offsets;
 pub mod groups;
 mod leaders;
 pub mod log_dirs;
+pub mod mirror_problems;
 mod mirrors;
 mod outcome;
 mod partitions;

@@ -115,6 +115,14 @@ impl Context {
         self.node.metadata.borrow().image.clone()
     }
 
+    /// Whether the user sees a topic that is or was mirrored.
+    pub(crate) fn sees_mirrors(&self) -> bool {
+        let image = self.image();
+        let links = image.mirror_links();
+        let mut topics = links.filter_map(|(id, _)| image.topics.topic_by_id(id));
+        topics.any(|it| self.sees(Resource::Topic(&it.name)))
+    }
+
     /// A broker that serves the schema registry; the own one if it does.
     pub(crate) async fn registry(&self) -> Option<NodeId> {
         if matches!(self.shared.brokers.role, Role::Broker(_)) && has_registry(&self.node) {

@@ -11,7 +11,7 @@ mod subjects_are_changed_as_seen;
 mod the_broker_reports_its_activity;
 mod traffic_is_analyzed;
 mod unknown_lag_is_shown_as_unknown;
-mod users_see_what_acls_allow;
+pub(crate) mod users_see_what_acls_allow;
 
 #[cfg(feature = "later-tiers")]
 mod release_alone {

@@ -16,7 +16,7 @@ use protocol_tests::wire::{Connection, commit_request, produce, str_bytes, topic
 use super::calls_show_and_change_the_cluster::commit;
 use crate::registry::logins_and_acls_apply::broker_with_further_listener;
 
-pub(super) fn start_with_ann() -> (Broker, Connection, Console) {
+pub(crate) fn start_with_ann() -> (Broker, Connection, Console) {
     let mut broker = broker_with_further_listener("SASL_PLAINTEXT");
     broker.set_option("sasl.enabled.mechanisms", "SCRAM-SHA-256");
     broker.set_option("connection.failed.authentication.delay.ms", "0");
@@ -29,11 +29,11 @@ pub(super) fn start_with_ann() -> (Broker, Connection, Console) {
     (broker, client, console)
 }
 
-pub(super) fn ann() -> Value {
+pub(crate) fn ann() -> Value {
     json!({"user": "ann", "password": "secret"})
 }
 
-pub(super) fn grant_ann(client: &mut Connection, rules: &[&str]) {
+pub(crate) fn grant_ann(client: &mut Connection, rules: &[&str]) {
     acls::create(
         client,
         rules

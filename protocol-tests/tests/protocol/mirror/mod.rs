@@ -3,6 +3,7 @@
 mod acls_follow_the_source;
 mod copies_keep_their_offsets;
 mod hostile_requests_do_no_harm;
+mod metrics_and_console_show_the_copies;
 mod pair;
 mod rights_are_checked;
 mod schemas_keep_their_ids;

@@ -10,4 +10,5 @@ pub(crate) mod second {
     mod monitoring_files_agree;
     mod prometheus_shows_a_known_load;
     mod the_console_shows_lost_records;
+    mod the_console_shows_the_mirror;
 }

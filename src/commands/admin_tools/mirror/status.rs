@@ -5,17 +5,13 @@ use serde_json::{Value, json};
 
 use super::arguments::TargetArgs;
 use crate::json_output::{non_empty, non_negative};
+use barnabas_admin::mirror_problems::problems_of;
 use barnabas_base::text::printable;
 use barnabas_base::units;
 use barnabas_mirror::{Selection, mirrored_topics};
-use barnabas_protocol::mirror::{
-    Condition, GroupReport, LinkState, MirroredTopic, PartitionReport,
-};
+use barnabas_protocol::mirror::{Condition, GroupReport, MirroredTopic, PartitionReport};
 use barnabas_tool_support::columns::Align::{Left, Right};
 use barnabas_tool_support::columns::aligned;
-
-/// The partitions of one topic whose problems are printed.
-const NAMED_PARTITIONS_MAX: usize = 10;
 
 #[derive(Debug, Args)]
 pub(super) struct StatusArgs {
@@ -107,43 +103,6 @@ fn group_row(topic: &MirroredTopic, group: &GroupReport) -> Vec<String> {
         delay(group.delay_ms),
         remark,
     ]
-}
-
-/// One sentence for each thing that is wrong with a topic.
-fn problems_of(topic: &MirroredTopic) -> Vec<String> {
-    let name = &topic.name;
-    let mut lines = Vec::new();
-    if topic.link.state == LinkState::Stopped {
-        lines.push(format!(
-            "{name}: its promotion is unfinished, and it takes no records. Repeat `barnabas mirror promote`"
-        ));
-    }
-    lines.extend(non_empty(&topic.report.problem).map(|why| format!("{name}: {why}")));
-    let mut of_partitions = Vec::new();
-    for it in &topic.report.partitions {
-        let partition = format!("{name}-{}", it.partition);
-        // An outage that the topic reports explains the errors of its partitions.
-        if !it.problem.is_empty() && (it.is_stopped || topic.report.problem.is_empty()) {
-            let verb = if it.is_stopped {
-                "has stopped"
-            } else {
-                "waits"
-            };
-            of_partitions.push(format!("{partition} {verb}: {}", it.problem));
-        }
-        if it.missed > 0 {
-            of_partitions.push(format!(
-                "{partition} has a gap: the source has deleted {} records before they were copied",
-                count(it.missed)
-            ));
-        }
-    }
-    let omitted = of_partitions.len().saturating_sub(NAMED_PARTITIONS_MAX);
-    lines.extend(of_partitions.into_iter().take(NAMED_PARTITIONS_MAX));
-    if omitted > 0 {
-        lines.push(format!("{name}: --json has {omitted} more such problems"));
-    }
-    lines.iter().map(|it| printable(it) + ".").collect()
 }
 
 pub(super) fn count(records: i64) -> String {

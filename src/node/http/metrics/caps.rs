@@ -5,6 +5,8 @@
 //! | topics | topics | most recent bytes of producers and consumers, then size |
 //! | topics | pairs of group and topic | largest lag |
 //! | topics | tiered topics | most recent bytes to and from the store, then remote size |
+//! | topics | mirrored topics | stopped or without a mirror, then largest delay |
+//! | topics | pairs of group and mirrored topic | largest delay, then records behind |
 //! | partitions | replicas | as for topics, but leaders before followers |
 //! | partitions | committed offsets | largest lag; a second counts as 100 records |
 //! | groups | groups | groups with members, then largest lag |

@@ -22,6 +22,7 @@
 //! - `share_partitions`: share sessions, and the records in flight.
 //! - `share_groups`: the offsets of share groups.
 //! - `storage`: directories and compaction.
+//! - `mirror`: mirrored topics and their groups.
 //! - `registry`: the schema registry.
 //! - `tiered`: the remote segments, and the traffic with their store.
 //! - `quorum`: the quorum and the controller.
@@ -45,6 +46,7 @@ mod lag;
 mod losses;
 mod markdown;
 mod memory;
+mod mirror;
 mod process;
 mod quorum;
 mod recent;

@@ -137,6 +137,7 @@ impl History {
         }
         if let Some(broker) = node.broker.get() {
             super::registry::collect(out, &broker.registry);
+            super::mirror::collect(out, &broker.mirror_reports, (node.id, &image), caps);
             let is_unreachable = node.unreachable.lock().is_some();
             out.add(Metric::Unreachable, &[], i64::from(is_unreachable));
             let is_unapplied = !node.unapplied_resources.lock().is_empty();

@@ -398,6 +398,22 @@ metrics! {
         /// The age of the oldest change that a restore may lose; `+Inf` without a complete backup.
         BackupAge: Gauge "barnabas_backup_age_seconds";
     }
+    "Mirror" {
+        /// 1 if a mirror has reported on the topic in the last 10 s, and no promotion is unfinished.
+        MirrorUp: Gauge "barnabas_mirror_up" [topic];
+        /// The copy has everything that its source had so long ago; `+Inf` if that is unknown.
+        MirrorDelay: Gauge "barnabas_mirror_delay_seconds" [topic];
+        /// Records that the source had at the mirror's last report, and the copy lacked.
+        MirrorBehind: Gauge "barnabas_mirror_records_behind" [topic];
+        /// Partitions that are not copied until an operator acts.
+        MirrorStopped: Gauge "barnabas_mirror_stopped_partitions" [topic];
+        /// Records that the source has deleted before they were copied, since the mirror's start.
+        MirrorMissed: Gauge "barnabas_mirror_missed_records" [topic];
+        /// Records that the group has committed at the source, but not yet here.
+        MirrorGroupBehind: Gauge "barnabas_mirror_group_records_behind" [consumergroup, topic];
+        /// The group has the offsets that it had at the source so long ago; `+Inf` if that is unknown.
+        MirrorGroupDelay: Gauge "barnabas_mirror_group_delay_seconds" [consumergroup, topic];
+    }
     "Schema registry" {
         /// Responses to the clients of this broker, by HTTP status.
         RegistryResponses: Counter "barnabas_registry_responses_total" [status];
@@ -535,7 +551,8 @@ metrics! {
         /// Bytes written to disks. The value only grows.
         DiskWriteBytes: Gauge "kafka_server_kafkaserver_linux_disk_write_bytes";
         /// Topics, partitions, groups, group_topics, group_partitions, share_topics,
-        /// share_partitions, remote_topics, clients or client_instances that have no series because of a cap.
+        /// share_partitions, remote_topics, mirror_topics, mirror_group_topics, clients or
+        /// client_instances that have no series because of a cap.
         Omitted: Gauge "barnabas_metrics_omitted" [kind];
     }
 }

@@ -15,6 +15,7 @@
 //! - `schemas`: subjects, and the schemas of records.
 //! - `registration`: checks and registers a schema.
 //! - `subject_changes`: changes the compatibility level of a subject, and deletes one.
+//! - `mirror`: mirrored topics and their groups.
 //! - `access`: ACLs and users; `rights`: what a user may do; `acl_hosts`: from where.
 //! - `broker_options`: the options of brokers.
 //! - `activity`: connected clients and refused requests.
@@ -26,6 +27,7 @@ mod analysis;
 mod broker_options;
 mod cluster;
 mod groups;
+mod mirror;
 mod paging;
 mod produce;
 mod quorum;
@@ -113,6 +115,7 @@ calls! {
     "register-schema"   Changes registration::register,     "";
     "set-compatibility" Changes subject_changes::set_level, "";
     "delete-subject"    Changes subject_changes::delete,    "";
+    "mirror"            Reads   mirror::describe,           "";
     "access"            Reads   access::list,               "Describe on the cluster";
     "create-acls"       Changes access::create_acls,        "Alter on the cluster";
     "delete-acl"        Changes access::delete_acl,         "Alter on the cluster";

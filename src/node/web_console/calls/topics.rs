@@ -14,9 +14,10 @@ use barnabas_admin::configs::{self, Entry, Keys, own_source};
 use barnabas_admin::sampling::sample::{Offsets, Topic};
 use barnabas_admin::sampling::sampler::{GroupScope, Scope};
 use barnabas_api_dispatch::console::Task;
-use barnabas_base::Uuid;
+use barnabas_base::{TopicId, Uuid};
 use barnabas_metadata::names::GROUP_METADATA_TOPIC;
 use barnabas_protocol::error::ErrorCode;
+use barnabas_protocol::mirror::LinkState;
 use barnabas_security::acl::{Operation, Resource};
 
 #[derive(Deserialize)]
@@ -116,6 +117,8 @@ pub(super) async fn describe(ctx: &Context, Named { name }: Named) -> Result<Str
             "remoteBytes": remote_bytes.get(&Some((*index).into())),
         })
     });
+    let link = ctx.image().mirror_link(TopicId::from(topic.id));
+    let link = link.filter(|it| it.state != LinkState::Promoted);
     let answer = json!({
         "time": timed.time,
         "warnings": warnings,
@@ -125,6 +128,7 @@ pub(super) async fn describe(ctx: &Context, Named { name }: Named) -> Result<Str
         "compacted": policy.contains("compact"),
         "onlyCompacted": policy.contains("compact") && !policy.contains("delete"),
         "tiered": is_tiered,
+        "copyOf": link.map(|it| it.source.cluster_id),
         "brokers": Value::from_iter(sample.brokers.keys().map(|id| broker(sample, *id))),
         "partitions": Value::from_iter(partitions),
     });

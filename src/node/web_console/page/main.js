@@ -17,6 +17,7 @@ import { Controls } from "./views/controls.js";
 import { GroupView } from "./views/group.js";
 import { Groups } from "./views/groups.js";
 import { Login } from "./views/login.js";
+import { MirrorView } from "./views/mirror.js";
 import { BrokerView } from "./views/options.js";
 import { SubjectView, Subjects } from "./views/schemas.js";
 import { TopicView } from "./views/topic.js";
@@ -75,6 +76,7 @@ function navigation(session, current) {
     topics: "Topics",
     groups: "Groups",
     ...(session.hasRegistry && { schemas: "Schemas" }),
+    ...(session.hasMirrors && { mirror: "Mirror" }),
     cluster: "Cluster",
     access: "Access",
     clients: "Clients",
@@ -107,6 +109,7 @@ function view(session, section, name, tab) {
   if (section === "topics") return name ? TopicView({ session, name, tab }) : Topics({ session });
   if (section === "groups") return name === undefined ? Groups({}) : GroupView({ session, id: name, tab });
   if (section === "schemas") return name === undefined ? Subjects({ session }) : SubjectView({ session, name });
+  if (section === "mirror") return MirrorView({});
   if (section === "cluster") return name ? BrokerView({ session, id: Number(name) }) : ClusterView({ session });
   if (section === "access") return AccessView({ session, principal: name || undefined });
   if (section === "clients") return Clients({});

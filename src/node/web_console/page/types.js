@@ -5,7 +5,7 @@
 /**
  * @typedef {{user: string?, login: "none" | "password" | "certificate", readOnly: boolean, hasControls: boolean,
  *   hasRegistry: boolean, takesTokens: boolean, node: number?, clusterId: string?, version: string,
- *   refusal: string?}} Session
+ *   hasMirrors: boolean, refusal: string?}} Session
  */
 /** @typedef {{id: number, rack: string?, state: "running" | "unreachable" | "fenced"}} Broker */
 /** @typedef {{path: string, totalBytes: number, freeBytes: number, logBytes: number}} Disk */
@@ -34,9 +34,11 @@
  */
 /**
  * @typedef {Sample & {name: string, id: string, internal: boolean, compacted: boolean,
- *   onlyCompacted: boolean, tiered: boolean,
+ *   onlyCompacted: boolean, tiered: boolean, copyOf: string?,
  *   brokers: Broker[], partitions: Partition[], groups: GroupRow[]}} Topic
  */
+/** @typedef {{name: string, state: string, source: string, behind: number?, delayMs: number?, missed: number?}} MirroredTopic */
+/** @typedef {{id: string, topic: string, behind: number, delayMs: number?, hasMembers: boolean, problem: string}} MirroredGroup */
 /** @typedef {{name: string, value: string?, own: boolean, sensitive: boolean, source?: string, readOnly?: boolean}} Option */
 /**
  * @typedef {{principal: string, host: string, permission: string, operation: string, kind: string, pattern: string,
@@ -121,6 +123,7 @@
  *   "user-rights": {unrestricted: boolean, omittedHosts: number,
  *     rights: {host: string?, kind: string, name: string, prefix: boolean, allowed: string[]}[]},
  *   "broker-options": {options: Option[]}, "set-broker-options": {},
+ *   mirror: {topics: MirroredTopic[], groups: MirroredGroup[], problems: string[]},
  *   clients: {warnings: string[], omitted: number, clients: Client[]},
  *   refusals: {warnings: string[], refusals: Refusal[]},
  * }} Calls

@@ -321,6 +321,7 @@ impl ConsolePort {
             "readOnly": self.settings.is_read_only,
             "hasControls": self.settings.has_controls,
             "hasRegistry": has_registry,
+            "hasMirrors": ctx.as_ref().is_some_and(|it| it.sees_mirrors()),
             "node": ctx.as_ref().map(|it| it.node.node_id.0),
             "clusterId": ctx.as_ref().map(|it| &it.node.cluster_id),
             "version": if user.is_some() { env!("CARGO_PKG_VERSION") } else { "" },

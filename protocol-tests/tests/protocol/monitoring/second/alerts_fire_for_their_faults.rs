@@ -14,6 +14,7 @@ use protocol_tests::dev::DevCluster;
 use protocol_tests::group_steps::SETTINGS;
 use protocol_tests::log_dirs::{SmallFileSystem, other_dir, prepare_with_two_log_dirs, utf8};
 use protocol_tests::metrics::commit;
+use protocol_tests::mirror::{Sites, stop};
 use protocol_tests::ports::free_ports;
 use protocol_tests::process::RunningProgram;
 use protocol_tests::prometheus::{JOB, Prometheus, start_monitored, start_with_targets, target};
@@ -428,6 +429,32 @@ mod release {
         prometheus.expect_alerts(&[("BarnabasBackupIsOld", "no complete backup")]);
         fs::remove_file(&obstacle).unwrap();
         prometheus.expect_alerts(&[]);
+    }
+
+    #[test]
+    fn a_stopped_copy_and_a_missing_mirror_fire_but_idle_and_promoted_topics_do_not() {
+        skip_unless_barnabas!();
+        let source = Broker::start();
+        let mut client = Connection::open(&source);
+        for topic in ["idle", "deleted"] {
+            client.create_topic(topic, 1);
+        }
+        let mut broker = Broker::prepare(&[]);
+        let prometheus = start_monitored(&mut broker);
+        let sites = Sites::new(&source.bootstrap(), &broker.bootstrap());
+        let mirror = sites.start("--topics .*");
+        prometheus.wait_for_value("count(barnabas_mirror_delay_seconds < 60)", 2.0);
+        prometheus.expect_silence();
+
+        delete_topic(&mut client, "deleted");
+        prometheus.expect_alerts(&[("BarnabasMirrorBehind", "The copy of deleted ")]);
+        sites.expect("promote --topics deleted --allow-loss --execute", 0, &[]);
+        prometheus.expect_alerts(&[]);
+
+        stop(&mirror);
+        broker.stop();
+        broker.restart();
+        prometheus.expect_alerts(&[("BarnabasMirrorBehind", "The copy of idle ")]);
     }
 
     #[test]

@@ -6,6 +6,7 @@ use std::process::Command;
 
 use protocol_tests::broker::binary;
 use protocol_tests::cluster::{Cluster, Roles};
+use protocol_tests::mirror::Sites;
 use protocol_tests::process::RunningProgram;
 use protocol_tests::prometheus::{JOB, Prometheus, Sample, start_with_targets, target};
 use protocol_tests::quotas::set_quota;
@@ -148,6 +149,10 @@ mod release {
         ]);
         worker.args(["--bootstrap-server", &node.bootstrap()]);
         let _worker = RunningProgram::start("the share consumer", &mut worker);
+        run_client(&single, "transactions copied 2");
+        run_client(&single, "commit copied moving 0=1");
+        let sites = Sites::new(&single.bootstrap(), &node.bootstrap());
+        let _mirror = sites.start("--topics copied");
         for state in [
             "barnabas_consumergroup_max_lag_seconds{consumergroup='abandoned'} > 86400",
             "kafka_consumergroup_lag{consumergroup='idle'} == 1",
@@ -176,7 +181,7 @@ mod release {
         for (title, value) in [("Nodes up", 3.0), ("Active controllers", 1.0)] {
             prometheus.wait_for_value(&dashboard.query(title), value);
         }
-        for (variable, count) in [("job", 2), ("node", 3), ("topic", 6), ("group", 4)] {
+        for (variable, count) in [("job", 2), ("node", 3), ("topic", 7), ("group", 5)] {
             prometheus.wait_for(&dashboard.choices(variable), |it| it.len() == count);
         }
         prometheus.expect_silence();

@@ -59,13 +59,14 @@ fn a_used_node_has_the_names_of_strimzi_and_of_the_manual() {
 
     let served = samples.iter().filter_map(|it| it.split(' ').nth(1));
     let served: BTreeSet<_> = served.map(|it| it.trim_end_matches("_bucket")).collect();
-    // These need a client that is connected, an issuer, a store, a group that has lost records, or
-    // what the next two tests use.
+    // These need a client that is connected, an issuer, a store, a mirror, a group that has lost
+    // records, or what the next two tests use.
     let elsewhere = [
         "barnabas_backup_",
         "barnabas_client_",
         "barnabas_consumergroup_last_skip_",
         "barnabas_consumergroup_overtaken_",
+        "barnabas_mirror_",
         "barnabas_oauth_",
         "barnabas_registry_",
         "remote",

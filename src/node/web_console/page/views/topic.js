@@ -45,13 +45,15 @@ export const TopicView = component((/** @type {{session: Session, name: string, 
       badges: topic && badges(topic),
       actions: mayWrite && [
         rights.note("Write", "Alter", "Delete"),
-        button("Produce", () => setDialog("produce"), { class: "primary", ...rights.needs("Write") }),
+        topic.copyOf === null && button("Produce", () => setDialog("produce"), { class: "primary", ...rights.needs("Write") }),
         button("Add partitions", () => setDialog("grow"), rights.needs("Alter")),
         button("Empty", () => setDialog("empty"), rights.needs("Delete")),
         button("Delete", () => setDialog("delete"), rights.needs("Delete")),
       ],
     }),
     loaded(polled, (topic) => [
+      topic.copyOf !== null && h("p.muted",
+        `This topic is a read-only copy from the cluster ${topic.copyOf}. It refuses producers until you run barnabas mirror promote.`),
       stats([
         ["Partitions", count(topic.partitions.length)],
         ["Records", count(sum(topic.partitions.map(recordsOf)))],
@@ -77,11 +79,12 @@ export const TopicView = component((/** @type {{session: Session, name: string, 
 });
 
 /** @param {Topic} topic */
-function badges({ internal, compacted, tiered, partitions }) {
+function badges({ internal, compacted, tiered, copyOf, partitions }) {
   const offline = partitions.filter(({ leader }) => leader === null).length;
   const underReplicated = partitions.filter(({ leader, isr, replicas }) => leader !== null && isr.length < replicas.length).length;
   return [
     internal && badge("internal"), compacted && badge("compacted"), tiered && badge("tiered"),
+    copyOf !== null && badge("read-only copy", "accent"),
     health({ offline, underReplicated, belowMinimum: partitions.filter(({ belowMinimum }) => belowMinimum).length }),
   ];
 }
