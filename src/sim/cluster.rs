@@ -110,8 +110,24 @@ impl Cluster {
         timeouts: Timeouts,
         theme_options: &str,
     ) -> Self {
+        Self::random_from(1, dir, layouts, timeouts, theme_options)
+    }
+
+    /// Chooses a cluster with short timeouts that shares neither hosts nor its id with this one.
+    pub(super) fn random_second_site(&self, layouts: &[Layout]) -> Self {
+        let options = "cluster.id=YS1zZWNvbmQtY2x1c3Rlcg";
+        Self::random_from(11, self.dir(), layouts, Timeouts::Short, options)
+    }
+
+    fn random_from(
+        first_id: u8,
+        dir: &Path,
+        layouts: &[Layout],
+        timeouts: Timeouts,
+        theme_options: &str,
+    ) -> Self {
         let layout = sim::pick(layouts);
-        let hosts = (1..).zip(layout);
+        let hosts = (first_id..).zip(layout);
         let hosts: Vec<_> = hosts
             .map(|(id, roles)| (Host::new(id, dir), *roles))
             .collect();
@@ -151,10 +167,15 @@ impl Cluster {
         let node = |(host, roles)| new_node(host, roles, &options, &servers, has_racks);
         Self {
             nodes: hosts.into_iter().map(node).collect(),
-            client_hosts: [8, 9].map(|id| Host::new(id, dir)),
+            client_hosts: [7, 8].map(|nth| Host::new(first_id + nth, dir)),
             crashes,
             has_racks,
         }
+    }
+
+    /// The directory that has the disks of all hosts.
+    pub(super) fn dir(&self) -> &Path {
+        self.client_hosts[0].dir().parent().unwrap()
     }
 
     pub(super) fn node(&self, id: i32) -> &Rc<SimNode> {

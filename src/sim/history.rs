@@ -26,6 +26,8 @@ pub(super) struct History {
     /// The successful operations of clients, each with its wall-clock time in milliseconds.
     pub(super) acknowledged: Vec<(i64, Acknowledged)>,
     pub(super) checked_cuts: usize,
+    /// A few words on each promotion between two sites.
+    pub(super) promotions: Vec<String>,
 }
 
 /// An operation that each later cut of the backup must contain.
@@ -64,6 +66,11 @@ impl History {
         let by_epoch = self.leaders.get(&(topic.to_owned(), index))?;
         let (_, leader) = by_epoch.range(0..i32::MAX).next_back()?;
         Some(*leader)
+    }
+
+    /// Forgets all records, whose offsets are used again after a site has set them aside.
+    pub(super) fn forget_records(&mut self) {
+        self.partitions.clear();
     }
 
     /// Forgets all leaders, whose epochs are used again after a loss of metadata.

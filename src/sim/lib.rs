@@ -33,6 +33,9 @@
 //! - `tiered_stories`: fixed sequences of faults that random ones hardly meet
 //! - `keyed_producer`: records and tombstones that follow from their offsets
 //! - `restored`: the logs in a cut of the backup, and their checks
+//! - `site`: one of two clusters, with its applications and its stored logs
+//! - `site_reader`: what a consumer with read_committed gets there
+//! - `mirrors`: the mirrors between them, and the commands of their operator
 //! - `metadata_history`: checks of every metadata batch when a node applies it
 //! - `availability`: checks of the fencings and elections in these batches
 //! - `checks`: the state at the end
@@ -56,6 +59,7 @@ mod history;
 mod keyed_producer;
 mod logging;
 mod metadata_history;
+mod mirrors;
 mod node;
 mod pipelined_producer;
 mod placed_topic;
@@ -67,6 +71,8 @@ mod share_consumer;
 mod share_history;
 mod share_session;
 mod share_worker;
+mod site;
+mod site_reader;
 mod store;
 mod stored;
 mod themes;
@@ -250,6 +256,7 @@ fn summary(world: &World, workload: Workload) -> String {
             history.checked_cuts, history.transactions
         ));
     }
+    parts.extend(history.promotions.iter().cloned());
     if history.follower_reads > 0 {
         parts.push(format!("{} reads from followers", history.follower_reads));
     }

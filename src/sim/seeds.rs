@@ -144,6 +144,7 @@ mod second {
 
     const TIERED_SEEDS: usize = 8;
     const BACKUP_SEEDS: usize = 8;
+    const MIRROR_SEEDS: usize = 3;
 
     /// The default seeds have no tiered topic.
     #[test]
@@ -161,6 +162,18 @@ mod second {
         for seed in seeds_of(Some("backup".to_owned()), 0)
             .take(BACKUP_SEEDS)
             .chain(rare)
+        {
+            let result = run_in_new_process(seed, &[]);
+            result.unwrap_or_else(|failure| panic!("seed {seed}: {failure}"));
+        }
+    }
+
+    #[test]
+    fn mirrors_lose_nothing() {
+        // The next test has the first seed.
+        for seed in seeds_of(Some("mirror".to_owned()), 0)
+            .skip(1)
+            .take(MIRROR_SEEDS)
         {
             let result = run_in_new_process(seed, &[]);
             result.unwrap_or_else(|failure| panic!("seed {seed}: {failure}"));

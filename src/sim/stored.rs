@@ -53,23 +53,31 @@ pub(super) fn intact_end(node: &SimNode, name: &str) -> i64 {
 
 /// The offsets of the records that a node has set aside.
 pub(super) fn stray_offsets(node: &SimNode) -> Vec<i64> {
-    let mut offsets = Vec::new();
+    let batches = stray_batches(node, "").into_iter();
+    batches
+        .map(|it| Batch::parse(&it).unwrap().header.base_offset)
+        .collect()
+}
+
+/// The batches that a node has set aside, in directories whose names begin with `prefix`.
+pub(super) fn stray_batches(node: &SimNode, prefix: &str) -> Vec<Vec<u8>> {
+    let mut batches = Vec::new();
     for dir in node.config.data_dirs() {
         let dir = Path::new(&dir);
         for stray in Disk
             .list(dir)
             .unwrap()
             .iter()
-            .filter(|it| it.name.ends_with("-stray"))
+            .filter(|it| it.name.starts_with(prefix) && it.name.ends_with("-stray"))
         {
             for path in files_by_offset(&dir.join(&stray.name), ".log").values() {
-                offsets.extend(
-                    Batches::new(&fs::read(path).unwrap()).map(|it| it.unwrap().header.base_offset),
+                batches.extend(
+                    Batches::new(&fs::read(path).unwrap()).map(|it| it.unwrap().bytes().to_vec()),
                 );
             }
         }
     }
-    offsets
+    batches
 }
 
 /// The directory of the metadata log in a data directory.

@@ -43,7 +43,25 @@ pub(super) struct World {
 impl World {
     /// Creates the world, which checks all metadata that nodes apply from now on.
     pub(super) fn new(cluster: Cluster, busy_partitions: &'static [(&str, i32)]) -> Rc<Self> {
-        let world = Rc::new(Self {
+        let world = Self::unwatched(cluster, busy_partitions);
+        stand_in::install(Arc::new(world.store.clone()));
+        let weak = Rc::downgrade(&world);
+        watch_metadata(move |_| weak.upgrade());
+        world
+    }
+
+    /// Creates the world of a second cluster, which checks the metadata of its own nodes.
+    pub(super) fn add_second_site(self: &Rc<Self>, cluster: Cluster) -> Rc<Self> {
+        let ids = cluster.ids();
+        let world = Self::unwatched(cluster, self.busy_partitions);
+        let first = Rc::downgrade(self);
+        let second = Rc::downgrade(&world);
+        watch_metadata(move |host| if ids.contains(&host) { &second } else { &first }.upgrade());
+        world
+    }
+
+    fn unwatched(cluster: Cluster, busy_partitions: &'static [(&str, i32)]) -> Rc<Self> {
+        Rc::new(Self {
             cluster,
             busy_partitions,
             history: RefCell::default(),
@@ -53,18 +71,7 @@ impl World {
             fault_is_near: Notify::new(),
             is_repaired: Cell::new(false),
             metadata_applied: Notify::new(),
-        });
-        stand_in::install(Arc::new(world.store.clone()));
-        let weak = Rc::downgrade(&world);
-        inspection::inspect(move |applied| {
-            let process = Process::current().filter(|process| process.is_alive());
-            if let (Some(world), Some(process)) = (weak.upgrade(), process) {
-                let mut metadata = world.metadata.borrow_mut();
-                metadata.saw_applied(&world.cluster, process.host.id.into(), applied);
-                world.metadata_applied.notify_waiters();
-            }
-        });
-        world
+        })
     }
 
     /// The pause of a client between two operations.
@@ -174,6 +181,20 @@ impl World {
         self.loses_records(node);
         self.cluster.node(node).replace_disk(None);
     }
+}
+
+/// Shows all metadata that nodes apply from now on to the world of their host.
+fn watch_metadata(world_of: impl Fn(i32) -> Option<Rc<World>> + 'static) {
+    inspection::inspect(move |applied| {
+        let process = Process::current().filter(|process| process.is_alive());
+        if let Some(host) = process.map(|it| it.host.id.into())
+            && let Some(world) = world_of(host)
+        {
+            let mut metadata = world.metadata.borrow_mut();
+            metadata.saw_applied(&world.cluster, host, applied);
+            world.metadata_applied.notify_waiters();
+        }
+    });
 }
 
 /// Fails the run unless `work` ends in time.

@@ -11,6 +11,7 @@ mod copies;
 mod hangs;
 mod links;
 mod lost_tails;
+mod mirror;
 mod one_way;
 mod options;
 mod outage;
@@ -105,6 +106,13 @@ const BACKUP: Theme = Theme {
     prepare: backup::prepare,
     workload: Workload::Own,
     faults: |client| Box::pin(backup::run(client)),
+    ..MIXED
+};
+const MIRROR: Theme = Theme {
+    name: "mirror",
+    layouts: mirror::LAYOUTS,
+    workload: Workload::Own,
+    faults: |client| Box::pin(mirror::run(client)),
     ..MIXED
 };
 
@@ -240,21 +248,23 @@ const THEMES: [&Theme; 25] = [
     &ROLLS,
 ];
 
-/// From this seed on, every seventh has the theme `tiered`, and the next one `backup`. Seven shares no
-/// factor with the length of [`THEMES`], so all other themes give up the same part of their seeds.
+/// From this seed on, every seventh has the theme `tiered`, and the next two `backup` and `mirror`.
+/// Seven shares no factor with the length of [`THEMES`], so all other themes give up the same part
+/// of their seeds.
 const FIRST_TIERED_SEED: u64 = 1_000_000;
 
 pub(super) fn of_seed(seed: u64) -> &'static Theme {
     match seed.checked_sub(FIRST_TIERED_SEED).map(|it| it % 7) {
         Some(0) => &TIERED,
         Some(1) => &BACKUP,
+        Some(2) => &MIRROR,
         _ => THEMES[usize::try_from(seed % THEMES.len() as u64).unwrap()],
     }
 }
 
 pub(super) fn names() -> Vec<&'static str> {
     let mut names = THEMES.map(|theme| theme.name).to_vec();
-    names.extend([TIERED.name, BACKUP.name]);
+    names.extend([TIERED.name, BACKUP.name, MIRROR.name]);
     names.sort_unstable();
     names.dedup();
     names
