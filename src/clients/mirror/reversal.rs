@@ -174,10 +174,21 @@ impl Reversal {
             if has(&options, "remote.storage.enable", "true")
                 && self.has_remote_tail(&topic).await?
             {
-                let why = "records that the source lacks are in remote storage already, from where \
-                           they cannot be set aside. Save them, delete the topic at the target, and \
-                           mirror it anew";
-                self.refused.insert(topic.name, why.to_owned());
+                let tails = topic.tails.iter().map(|it| {
+                    let Range { start, end } = it.offsets;
+                    format!(
+                        "\n  Partition {}: the offsets {start} to {}.",
+                        it.partition,
+                        end - 1
+                    )
+                });
+                let why = format!(
+                    "the source lacks these records. Some are in remote storage already, from where \
+                     they cannot be set aside. Save them, delete the topic at the target, and mirror \
+                     it anew.{}",
+                    String::from_iter(tails)
+                );
+                self.refused.insert(topic.name, why);
             } else {
                 self.topics.push(topic);
             }
