@@ -1,7 +1,8 @@
 """All applications of the shop but billing: applications.py BOOTSTRAP REGISTRIES AUTHORITY FIRST_NUMBER
 
-Each has a thread, its own clients and its own user. They end at a line of input. src/later_tiers/shop/mod.rs
-describes what they do, and src/later_tiers/shop/journal.rs their output.
+Each has a thread, its own clients and its own user. They end at a line of input; after "drain", the dispatcher ends
+first and the worker gets all its jobs. src/later_tiers/shop/mod.rs describes what they do, and
+src/later_tiers/shop/journal.rs their output.
 """
 
 import functools
@@ -36,16 +37,19 @@ LOST_SESSION = {
     KafkaError._TRANSPORT,
 }
 
-stopping = threading.Event()
-
 
 class Application:
     def __init__(self, name):
         self.name = name
+        self.stopping = threading.Event()
+        # The numbers that it has written or got.
+        self.handled = set()
         self.numbers = itertools.count(int(sys.argv[4]))
         self.options = options(name) | {"error_cb": self.on_client_error}
 
     def report(self, *words):
+        if words[0] in ("wrote", "got"):
+            self.handled.add(words[1])
         say(time.time_ns() // 1_000_000, self.name, *words)
 
     def on_client_error(self, error):
@@ -58,7 +62,7 @@ class Application:
     def write(self, topic, record):
         producer = Producer(self.options | {"enable.idempotence": True})
         try:
-            while not stopping.wait(INTERVAL_SECONDS):
+            while not self.stopping.wait(INTERVAL_SECONDS):
                 number = next(self.numbers)
                 key, value = record(number)
                 producer.produce(topic, value, str(key), on_delivery=functools.partial(self.on_delivery, number))
@@ -75,12 +79,12 @@ class Application:
 
     def run(self, work):
         """An application that fails starts again, as under a service manager."""
-        while not stopping.is_set():
+        while not self.stopping.is_set():
             try:
                 work(self)
             except Exception as error:  # noqa: BLE001
                 self.report("error", repr(error))
-                stopping.wait(1)
+                self.stopping.wait(1)
 
 
 def checkout(app):
@@ -136,7 +140,7 @@ def ship(app, statistics):
     consumer = Consumer(app.options | group | commits | statistics)
     try:
         consumer.subscribe(["orders"])
-        while not stopping.is_set():
+        while not app.stopping.is_set():
             for message in app.valid(consumer.consume(1, INTERVAL_SECONDS)):
                 app.report("got", order_number(deserializer, message), message.partition(), message.offset())
                 consumer.store_offsets(message)
@@ -148,7 +152,7 @@ def worker(app):
     consumer = ShareConsumer(app.options | {"group.id": app.name, "share.acknowledgement.mode": "explicit"})
     try:
         consumer.subscribe(["jobs"])
-        while not stopping.is_set():
+        while not app.stopping.is_set():
             jobs = app.valid(list(consumer.poll(INTERVAL_SECONDS)))
             for job in jobs:
                 app.report("got", int(job.value()))
@@ -166,12 +170,18 @@ def worker(app):
 
 
 works = checkout, shipping, warehouse, dispatcher, worker
-threads = [threading.Thread(target=Application(work.__name__).run, args=(work,)) for work in works]
-for thread in threads:
+apps = {work: Application(work.__name__) for work in works}
+threads = {work: threading.Thread(target=app.run, args=(work,)) for work, app in apps.items()}
+for thread in threads.values():
     thread.start()
-sys.stdin.readline()
-stopping.set()
-for thread in threads:
+if sys.stdin.readline() == "drain\n":
+    apps[dispatcher].stopping.set()
+    threads[dispatcher].join()
+    while not apps[dispatcher].handled <= apps[worker].handled:
+        time.sleep(INTERVAL_SECONDS)
+for app in apps.values():
+    app.stopping.set()
+for thread in threads.values():
     thread.join()
 # A normal exit would wait for a deadlocked consumer.
 os._exit(0)

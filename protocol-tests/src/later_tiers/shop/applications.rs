@@ -15,7 +15,7 @@ use crate::wait::{LIMIT, poll};
 const NUMBERS_OF_A_START: u64 = 1_000_000;
 
 /// The nodes that the applications have in their configuration.
-const FIRST_NODES: [i32; 3] = [1, 2, 3];
+pub(super) const FIRST_NODES: [i32; 3] = [1, 2, 3];
 
 /// How the applications reach a cluster. The lists are separated by commas.
 pub struct Addresses {
@@ -52,8 +52,17 @@ impl Applications {
 
     /// Lets the applications finish their work, and returns the journal.
     pub(super) fn stop(&mut self) -> Journal {
+        self.end_with("stop")
+    }
+
+    /// Like [`Self::stop`], after `dispatcher` has ended and `worker` has got all its jobs.
+    pub(super) fn drain_and_stop(&mut self) -> Journal {
+        self.end_with("drain")
+    }
+
+    fn end_with(&mut self, line: &str) -> Journal {
         for (program, _) in &mut self.programs {
-            program.write_line("stop");
+            program.write_line(line);
         }
         for (program, _) in &self.programs {
             let status = program.wait_for_exit(LIMIT);
@@ -111,6 +120,13 @@ impl Applications {
                 self.journal.stopped.insert(name);
             }
         }
+    }
+
+    /// Returns right after `checkout` has registered its next schema.
+    pub(super) fn wait_for_schema(&mut self) {
+        self.read();
+        let before = self.journal.schemas.len();
+        self.wait(|journal| journal.schemas.len() > before);
     }
 
     /// Gives the readers the time to get what is written now. Returns the journal before and

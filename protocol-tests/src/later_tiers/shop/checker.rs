@@ -61,6 +61,7 @@ pub(super) fn check(acknowledged: &Journal, journal: &Journal, audit: &str) -> R
     let repeated = journal.repeated.iter();
     faults.extend(repeated.map(|(name, number)| format!("doubled: {name} got {number} again")));
     faults.extend(journal.stopped.iter().map(|it| format!("stopped: {it}")));
+    faults.retain(|it| !journal.excused.contains(it));
     Report {
         faults,
         errors: journal.errors.clone(),
@@ -121,7 +122,8 @@ pub(super) fn undelivered(acknowledged: &Journal, journal: &Journal) -> Vec<Stri
             .difference(journal.numbers(reader));
         missing.map(move |number| format!("missing: {reader} never got {number}"))
     };
-    pairs.into_iter().flat_map(of_pair).collect()
+    let faults = pairs.into_iter().flat_map(of_pair);
+    faults.filter(|it| !journal.excused.contains(it)).collect()
 }
 
 impl fmt::Display for Report {

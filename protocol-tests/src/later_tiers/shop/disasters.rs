@@ -17,11 +17,13 @@ use crate::wait::pause;
 use crate::wire::now_ms;
 
 const NODES: [i32; 3] = [1, 2, 3];
-/// A cut waits for heartbeats of the quorum, which therefore has its default timeout. Restored
-/// groups wait until the sessions of their killed members have expired.
+/// A cut waits for heartbeats of the quorum, which therefore has its default timeout.
 const OPTIONS: &str = "\
 backup.enable=true
 controller.quorum.fetch.timeout.ms=2000
+";
+/// After a disaster, groups wait until the sessions of their killed members have expired.
+pub(super) const SHORT_SESSIONS: &str = "\
 group.initial.rebalance.delay.ms=0
 group.consumer.min.heartbeat.interval.ms=500
 group.consumer.heartbeat.interval.ms=500
@@ -52,7 +54,7 @@ impl Disasters {
     pub fn happen(&self) {
         set_member_session_ms("6000");
         let options = format!(
-            "{OPTIONS}backup.key.file={BACKUP_KEY_FILE}\n{}",
+            "{OPTIONS}{SHORT_SESSIONS}backup.key.file={BACKUP_KEY_FILE}\n{}",
             self.options
         );
         let Some(mut shop) = Shop::open(Opening {

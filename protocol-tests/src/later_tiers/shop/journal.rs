@@ -33,6 +33,8 @@ pub(super) struct Journal {
     accepted: BTreeSet<u64>,
     /// The records that an application got again after a broker had confirmed their end.
     pub(super) repeated: Vec<(String, u64)>,
+    /// The faults of the checker that the loss of a site explains.
+    pub(super) excused: BTreeSet<String>,
     pub(super) last_progress: BTreeMap<String, u64>,
     // The rest covers the present period.
     pub(super) errors: Vec<String>,

@@ -19,7 +19,10 @@ mod applications;
 mod checker;
 pub mod disasters;
 mod journal;
+pub mod moving_in;
+mod operator;
 pub mod power_cuts;
+pub mod second_site;
 mod services;
 pub mod soak;
 mod steps;
@@ -27,6 +30,7 @@ pub mod troubled_restores;
 mod troubles;
 mod workload;
 
+use std::mem::swap;
 use std::path::Path;
 use std::time::Instant;
 
@@ -86,9 +90,17 @@ pub struct Shop {
     store: Minio,
 }
 
-impl Shop {
-    /// Starts the cluster and the applications, and checks them. Skips the test without MinIO.
-    pub fn open(opening: Opening<'_>) -> Option<Self> {
+/// The cluster of a shop, while no applications use it.
+struct Site {
+    services: Services,
+    disks: Option<Disks>,
+    machines: Machines,
+    store: Minio,
+}
+
+impl Site {
+    /// Starts a cluster with the topics and users of the shop. Skips the test without MinIO.
+    fn found(opening: Opening<'_>) -> Option<Self> {
         let Some(store) = Minio::start() else {
             skip("MinIO is not installed");
             return None;
@@ -120,15 +132,40 @@ impl Shop {
         if machines.is_secured() {
             declare(&machines, "users.yaml");
         }
-        let mut shop = Self {
-            applications: Applications::start(&machines),
+        Some(Self {
             services: Services::default(),
             disks,
             machines,
             store,
-        };
+        })
+    }
+}
+
+impl Shop {
+    /// Starts the cluster and the applications, and checks them. Skips the test without MinIO.
+    pub fn open(opening: Opening<'_>) -> Option<Self> {
+        let site = Site::found(opening)?;
+        let mut shop = Self::new(Applications::start(&site.machines), site);
         shop.take(&Step::service("opening", |_| {}));
         Some(shop)
+    }
+
+    fn new(applications: Applications, site: Site) -> Self {
+        Self {
+            applications,
+            services: site.services,
+            disks: site.disks,
+            machines: site.machines,
+            store: site.store,
+        }
+    }
+
+    /// Makes `other` the site of the stopped applications, and leaves the present one in its place.
+    fn exchange_sites(&mut self, other: &mut Site) {
+        swap(&mut self.services, &mut other.services);
+        swap(&mut self.disks, &mut other.disks);
+        swap(&mut self.machines, &mut other.machines);
+        swap(&mut self.store, &mut other.store);
     }
 
     /// Opens a shop in the state that the steps with these names need, and takes them. Returns

@@ -4,7 +4,7 @@ use super::applications::{self, Addresses, Applications};
 use super::checker;
 
 pub struct Workload {
-    applications: Applications,
+    pub(super) applications: Applications,
     addresses: Addresses,
 }
 

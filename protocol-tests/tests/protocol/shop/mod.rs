@@ -9,6 +9,7 @@ mod second {
 mod release {
     mod nodes_do_not_grow_with_age;
     mod the_checker_finds_damage;
+    mod the_mirror_moves_the_shop;
 }
 
 mod release_alone {
