@@ -246,10 +246,16 @@ impl TopicKeeper {
             .max();
         let count = (NEW_PARTITIONS_MAX / largest.unwrap_or(1)).clamp(1, TOPICS_PER_REQUEST);
         for part in missing.chunks(count) {
+            // A broker that restarts just now must not cost a copy one of its replicas for good.
+            let described = self.target.admin.describe_cluster(true).await;
+            let brokers = described
+                .map_err(|why| self.target.failure(&why))?
+                .nodes
+                .len();
             let mut topics = Vec::new();
             for (name, options) in part.iter().zip(options_of(&mut self.source, part).await?) {
                 match options {
-                    Ok(options) => topics.push(self.new_topic(shared, name, &options)),
+                    Ok(options) => topics.push(self.new_topic(shared, name, &options, brokers)),
                     Err(why) => drop(self.refused.insert(name.clone(), why)),
                 }
             }
@@ -275,9 +281,15 @@ impl TopicKeeper {
         self.read_target().await
     }
 
-    fn new_topic(&self, shared: &Shared, name: &str, options: &[Entry]) -> NewTopic {
+    fn new_topic(
+        &self,
+        shared: &Shared,
+        name: &str,
+        options: &[Entry],
+        brokers: usize,
+    ) -> NewTopic {
         let original = &self.source.layout.topics[name];
-        let replicas = original.replicas.min(self.target.layout.brokers.len());
+        let replicas = original.replicas.min(brokers);
         let settings = &shared.settings;
         NewTopic {
             name: name.to_owned(),
