@@ -9,7 +9,7 @@ use futures_util::future::{join_all, join4};
 use super::steps::{sleep_ms, start_together, stir_clients};
 use super::{ONE_CONTROLLER, THREE};
 use crate::client::Client;
-use crate::cluster::{AllowedCrashes, Layout};
+use crate::cluster::{AllowedCrashes, Layout, REPLICATION_FACTOR};
 use crate::mirrors::{self, Mirrors, Tails};
 use crate::site::{CONSUMED, Site, WRITTEN, set_aside_on};
 use crate::site_reader::{Content, SiteReader};
@@ -45,8 +45,17 @@ pub(super) async fn run(client: Client) {
     world.tolerate_everything();
     second.tolerate_everything();
 
+    // The copies may be created while a broker of their site is away.
+    let absent = sim::one_in(4).then(|| second.cluster.node(sim::pick(&second.cluster.brokers())));
+    if let Some(node) = absent {
+        node.stop().await;
+    }
     let mut pair = Pair::start(&Site::new(world), &Site::new(&second), MIRROR_HOSTS[0]);
     pair.source.start_applications();
+    if let Some(node) = absent {
+        sleep_ms(0..=1000).await;
+        node.start();
+    }
     // The mirrors of the opposite direction, which an operator may forget to stop.
     let mut forgotten = Vec::new();
     for first_host in &MIRROR_HOSTS[1..] {
@@ -74,16 +83,16 @@ impl Pair {
 
     /// Moves the applications to the copy, and turns the source into its copy. Returns a summary.
     async fn exchange_roles(&self) -> String {
-        let is_planned = sim::one_in(2);
-        info!(is_planned, "the applications will move");
+        let disaster = sim::one_in(2).then(|| sim::pick(&[Crash::Kill, Crash::PowerLoss]));
+        info!(?disaster, "the applications will move");
         let mut readers = WRITTEN.map(|it| SiteReader::new(&self.copy.world, it));
         tokio::select! {
             biased;
             _ = join_all(readers.iter_mut().map(follow)) => {}
             () = self.watch_group() => {}
-            () = Box::pin(self.work_until_the_move(is_planned)) => {}
+            () = Box::pin(self.work_until_the_move(disaster)) => {}
         }
-        if is_planned {
+        if disaster.is_none() {
             Box::pin(self.move_as_planned()).await;
         } else {
             let promotion = mirrors::promote_with_loss(&self.copy);
@@ -94,7 +103,10 @@ impl Pair {
         self.copy.start_applications();
 
         self.revive_source().await;
-        for reader in &readers {
+        // A source that has lost records is no longer the log that was copied.
+        let is_synced = self.source.world.cluster.crashes == AllowedCrashes::All;
+        let is_intact = is_synced || disaster != Some(Crash::PowerLoss);
+        for reader in readers.iter().filter(|_| is_intact) {
             let check = reader.check_is_prefix_of(&self.source.world);
             complete_within(PROGRESS_TIMEOUT, "the copied records at the source", check).await;
         }
@@ -102,18 +114,18 @@ impl Pair {
         sleep_ms(0..=1000).await;
         let tails = Box::pin(self.reverse(&promoted)).await;
         let set_aside: i64 = tails.values().map(|it| it.end - it.start).sum();
-        let kind = if is_planned { "planned" } else { "disaster" };
+        let kind = disaster.map_or_else(|| "planned".to_owned(), |it| format!("{it:?}"));
         format!("{kind} with {set_aside} set aside")
     }
 
     /// Ends with stopped applications, or with the loss of the source.
-    async fn work_until_the_move(&self, is_planned: bool) {
+    async fn work_until_the_move(&self, disaster: Option<Crash>) {
         let sites = [&*self.source, &*self.copy];
         self.with_faults(&sites, sleep_ms(500..=3000)).await;
         // A topic that has no copy yet cannot be promoted.
         poll("the copies of the topics", || self.are_topics_linked()).await;
-        if !is_planned {
-            return self.lose_source().await;
+        if let Some(crash) = disaster {
+            return self.lose_source(crash).await;
         }
         self.source.stop_applications().await;
         if sim::one_in(2) {
@@ -146,7 +158,7 @@ impl Pair {
         let logs = self.copy.replica_logs(CONSUMED);
         let holders = logs.iter().filter(|it| it.contains_key(&(offset - 1)));
         assert!(
-            offset <= 0 || holders.count() >= logs.len().min(2),
+            offset <= 0 || holders.count() >= 2,
             "skipped records: the offset {offset} of the group is beyond the end of the copy"
         );
         offset
@@ -183,7 +195,7 @@ impl Pair {
     }
 
     /// The source often goes on for a moment after the mirrors have lost it.
-    async fn lose_source(&self) {
+    async fn lose_source(&self, crash: Crash) {
         let world = &self.source.world;
         if !sim::one_in(3) {
             for mirror in self.mirrors.processes() {
@@ -194,12 +206,6 @@ impl Pair {
             sleep_ms(0..=200).await;
             stir_clients(world).await;
         }
-        let is_synced = world.cluster.crashes == AllowedCrashes::All;
-        let crash = if is_synced {
-            Crash::PowerLoss
-        } else {
-            Crash::Kill
-        };
         info!(?crash, "the source is lost");
         for node in &world.cluster.nodes {
             node.process().crash(crash);
@@ -281,6 +287,11 @@ impl Pair {
             };
             complete_within(PROGRESS_TIMEOUT, "all records at both sites", check).await;
             for site in [&self.source, &self.copy] {
+                let replicas = site.replicas(partition).len();
+                assert_eq!(
+                    replicas, REPLICATION_FACTOR,
+                    "a replica is missing: of {partition:?}"
+                );
                 let agree = || site.replica_logs(partition).is_sorted_by(|a, b| a == b);
                 poll("replicas that agree", agree).await;
             }
