@@ -1,8 +1,11 @@
 """All applications of the shop but billing: applications.py BOOTSTRAP REGISTRIES AUTHORITY FIRST_NUMBER
 
-Each has a thread, its own clients and its own user. They end at a line of input; after "drain", the dispatcher ends
-first and the worker gets all its jobs. src/later_tiers/shop/mod.rs describes what they do, and
-src/later_tiers/shop/journal.rs their output.
+Each has a thread, its own clients and its own user. src/later_tiers/shop/mod.rs describes what they do, and
+src/later_tiers/shop/journal.rs their output. They take these lines of input:
+
+keep schema     checkout registers no further schema
+drain           the dispatcher ends, the worker gets all its jobs, and then all end
+any other       all end
 """
 
 import functools
@@ -36,6 +39,8 @@ LOST_SESSION = {
     KafkaError.UNKNOWN_TOPIC_OR_PART,
     KafkaError._TRANSPORT,
 }
+
+keeping_schema = threading.Event()
 
 
 class Application:
@@ -99,7 +104,15 @@ def checkout(app):
         app.report("registered", int.from_bytes(serialize(order(0), ORDERS)[1:5]), schema)
         return serialize
 
-    app.write("orders", lambda number: (number, serializer(number // ORDERS_OF_A_SCHEMA)(order(number), ORDERS)))
+    version = None
+
+    def record(number):
+        nonlocal version
+        if version is None or not keeping_schema.is_set():
+            version = number // ORDERS_OF_A_SCHEMA
+        return number, serializer(version)(order(number), ORDERS)
+
+    app.write("orders", record)
 
 
 def warehouse(app):
@@ -174,7 +187,9 @@ apps = {work: Application(work.__name__) for work in works}
 threads = {work: threading.Thread(target=app.run, args=(work,)) for work, app in apps.items()}
 for thread in threads.values():
     thread.start()
-if sys.stdin.readline() == "drain\n":
+while (command := sys.stdin.readline().strip()) == "keep schema":
+    keeping_schema.set()
+if command == "drain":
     apps[dispatcher].stopping.set()
     threads[dispatcher].join()
     while not apps[dispatcher].handled <= apps[worker].handled:

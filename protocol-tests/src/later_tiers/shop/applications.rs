@@ -122,11 +122,12 @@ impl Applications {
         }
     }
 
-    /// Returns right after `checkout` has registered its next schema.
-    pub(super) fn wait_for_schema(&mut self) {
-        self.read();
-        let before = self.journal.schemas.len();
-        self.wait(|journal| journal.schemas.len() > before);
+    /// Makes `checkout` register no further schema until its next start. Returns the last id.
+    pub(super) fn keep_schema(&mut self) -> u64 {
+        let [_, (python, _)] = &mut self.programs;
+        python.write_line("keep schema");
+        self.wait_for_progress();
+        self.journal.schemas.last().expect("a schema").0
     }
 
     /// Gives the readers the time to get what is written now. Returns the journal before and

@@ -37,13 +37,12 @@ const KAFKA_OPTIONS: &[(&str, &str)] = &[
 ];
 
 /// As `fixtures/shop/topics.yaml`, but without tiered storage.
-const KAFKA_TOPICS: [&str; 5] = [
+const KAFKA_TOPICS: [&str; 4] = [
     "orders --partitions 3 --config segment.ms=5000",
     "ledger --partitions 3",
     "stock --partitions 2 --config cleanup.policy=compact --config segment.ms=5000 \
      --config min.cleanable.dirty.ratio=0.1",
     "jobs --partitions 2",
-    "_schemas --partitions 1 --config cleanup.policy=compact",
 ];
 
 pub fn move_from_kafka() {
@@ -62,7 +61,8 @@ pub fn move_from_kafka() {
     fs::write(new.machines.home().join("old.properties"), login).unwrap();
     let operator = Operator::of_page("deploy/move.md")
         .with("old:9092", &old.cluster.bootstrap())
-        .with_site("new", 9092, &new.machines);
+        .with("http://old:8081", &old.registry.url())
+        .with_site("new", &new.machines);
     let mut random = SeededRandom::with_printed_seed("moving in");
     let mut mirror = operator.start(&new.machines, MIRROR);
     for _ in 0..KILLS {
@@ -78,7 +78,6 @@ pub fn move_from_kafka() {
     kill(&mirror);
     workload.applications.wait_for_progress();
     workload.applications.drain_and_stop();
-    old.store_schemas(&new.machines);
     let mirror = operator.start(&new.machines, MIRROR);
     operator.run(&new.machines, PROMOTION);
     mirror::stop(&mirror);
@@ -100,7 +99,7 @@ fn kill(mirror: &RunningProgram) {
 /// Apache Kafka has no registry, so a single Barnabas node serves as one.
 struct HostedKafka {
     cluster: Cluster,
-    registry_node: Broker,
+    _registry_node: Broker,
     registry: Registry,
 }
 
@@ -118,7 +117,7 @@ impl HostedKafka {
         let (registry_node, registry) = Registry::start(&[]);
         Self {
             cluster,
-            registry_node,
+            _registry_node: registry_node,
             registry,
         }
     }
@@ -129,17 +128,5 @@ impl HostedKafka {
             registries: self.registry.url(),
             authority: String::new(),
         }
-    }
-
-    /// Puts the schemas into Kafka's topic `_schemas`, where Confluent's registry would keep them.
-    fn store_schemas(&self, tools: &Machines) {
-        tools.ask(&format!(
-            "barnabas console-consumer --bootstrap-server {} --topic _schemas --from-beginning \
-             --until-end --formatter-property print.key=true | \
-             barnabas console-producer --bootstrap-server {} --topic _schemas \
-             --reader-property parse.key=true --reader-property null.marker=null",
-            self.registry_node.bootstrap(),
-            self.cluster.bootstrap()
-        ));
     }
 }

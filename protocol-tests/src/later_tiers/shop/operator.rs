@@ -1,5 +1,6 @@
 //! Runs the commands of a page that names two clusters.
 
+use std::fs;
 use std::process::ExitStatus;
 
 use serde_json::Value;
@@ -30,12 +31,34 @@ impl Operator {
         self
     }
 
-    /// Names the brokers of a site, and its file with the login of the administrator.
-    pub(super) fn with_site(self, name: &str, port: u16, site: &Machines) -> Self {
+    /// Names the brokers and the registry of a site, and its file with the administrator's login.
+    pub(super) fn with_site(self, name: &str, site: &Machines) -> Self {
+        let ports = if site.is_secured() {
+            [9192, 8181]
+        } else {
+            [9092, 8081]
+        };
         let brokers = FIRST_NODES.map(|id| site.client_address(id)).join(",");
-        let login = site.home().join("secrets/admin.properties");
-        self.with(&format!("{name}:{port}"), &brokers)
-            .with(&format!("{name}.properties"), utf8(&login))
+        let operator = self
+            .with(&format!("{name}:{}", ports[0]), &brokers)
+            .with(&format!("{name}:{}", ports[1]), &site.address(1, ports[1]));
+        if !site.is_secured() {
+            return operator;
+        }
+        let secrets = site.home().join("secrets");
+        let login = format!(
+            "{}\nbasic.auth.user.info={}\nschema.registry.ssl.truststore.type=PEM\n\
+             schema.registry.ssl.truststore.location={}\n",
+            fs::read_to_string(secrets.join("admin.properties")).unwrap(),
+            site.administrator(),
+            utf8(&secrets.join("ca.pem"))
+        );
+        // A command that has just started may be reading the file.
+        let file = secrets.join("mirror.properties");
+        if !file.exists() {
+            fs::write(&file, login).unwrap();
+        }
+        operator.with(&format!("{name}.properties"), utf8(&file))
     }
 
     fn commands(&self, block: Block) -> impl Iterator<Item = String> {
@@ -79,7 +102,7 @@ pub(super) fn wait_until_close_behind(target: &Machines, mirror: &RunningProgram
         let groups = &topic("orders")?["groups"];
         close_row(groups, "group", "shipping")?;
         close_row(groups, "group", "billing")?;
-        ["ledger", "stock", "jobs", "_schemas"]
+        ["ledger", "stock", "jobs"]
             .into_iter()
             .try_for_each(|it| topic(it).map(drop))
     });

@@ -73,7 +73,7 @@ struct Sites {
 
 /// What the promoted site lacks.
 struct Losses {
-    /// Acknowledged records and schemas in the words of the checker, such as `ledger 7 debit`.
+    /// Acknowledged records in the words of the checker, such as `ledger 7 debit`.
     records: BTreeSet<String>,
     /// The entries in the partitions of the ledger in which the promotion has aborted a transaction.
     aborted: BTreeSet<String>,
@@ -83,8 +83,8 @@ impl Sites {
     /// The operator, if the applications run at the site with the first of these names.
     fn operator(&self, present: &str, other: &str) -> Operator {
         Operator::of_page(PAGE)
-            .with_site(present, 9192, &self.shop.machines)
-            .with_site(other, 9192, &self.other.machines)
+            .with_site(present, &self.shop.machines)
+            .with_site(other, &self.other.machines)
     }
 
     /// Copies from the site of the applications to the other one.
@@ -102,9 +102,11 @@ impl Sites {
                 random.number_between(from, end) as u64
             ))
         };
-        // An order could arrive without its schema, so the mirror stalls between two registrations.
-        self.shop.applications.wait_for_schema();
-        pause_ms(700, 1500);
+        // Schemas are copied later than records, and an order without its schema is unreadable.
+        let schema = self.shop.applications.keep_schema();
+        let east = &self.other.machines;
+        wait_until("the last schema is copied", || has_schema(east, schema));
+        pause_ms(0, 2000);
         mirror.freeze();
         pause_ms(500, 3000);
         assert_eq!(self.shop.applications.end_period().stopped, BTreeSet::new());
@@ -137,7 +139,7 @@ impl Sites {
     fn revive_first_site(&mut self, losses: &Losses) {
         self.other.machines.cluster.start_all();
         let west = &self.other.machines;
-        for topic in ["orders", "ledger", "stock", "jobs", "_schemas"] {
+        for topic in ["orders", "ledger", "stock", "jobs"] {
             wait_until("the partitions have leaders", || {
                 !west
                     .ask(&format!("barnabas topics --describe --topic {topic}"))
@@ -235,12 +237,7 @@ impl Promotion<'_> {
     fn excuse_losses(&self, journal: &mut Journal, lines: &[String]) -> BTreeSet<String> {
         let recent = self.recent_records(lines);
         let audit = applications::audit(self.east, journal);
-        let is_served = |id: u64| audit.contains(&format!("\nschema {id} "));
-        let lost_schemas = journal.schemas.extract_if(.., |it| !is_served(it.0));
-        let mut lost = BTreeSet::from_iter(lost_schemas.map(|it| format!("schema {}", it.0)));
-
-        let is_of_lost_schema = |line: &&str| line.starts_with("unreadable schema ");
-        let audit = Vec::from_iter(audit.lines().filter(|it| !is_of_lost_schema(it))).join("\n");
+        let mut lost = BTreeSet::new();
         let pending = checker::undelivered(journal, journal);
         for fault in checker::check(journal, journal, &audit).faults {
             if !pending.contains(&fault) {
@@ -256,7 +253,6 @@ impl Promotion<'_> {
             let readers: &[&str] = match topic {
                 "orders" => &["shipping", "billing"],
                 "jobs" => &["worker"],
-                "schema" => continue,
                 _ => &[],
             };
             let undelivered = readers
@@ -270,7 +266,7 @@ impl Promotion<'_> {
 
     /// What was acknowledged after the time up to which its topic is said to be complete.
     fn recent_records(&self, lines: &[String]) -> BTreeSet<String> {
-        let topics = ["orders", "ledger", "stock", "jobs", "_schemas"];
+        let topics = ["orders", "ledger", "stock", "jobs"];
         let time_of = |topic| self.time_ms(&format!("{topic} has all that its source had at "));
         let mut complete_ms = BTreeMap::from(topics.map(|it| (it, time_of(it))));
         complete_ms
@@ -282,7 +278,6 @@ impl Promotion<'_> {
                 ["checkout", "wrote", number] => ("orders", vec![format!("orders {number}")]),
                 ["warehouse", "wrote", number] => ("stock", vec![format!("stock {number}")]),
                 ["dispatcher", "wrote", number] => ("jobs", vec![format!("jobs {number}")]),
-                ["checkout", "registered", id, ..] => ("_schemas", vec![format!("schema {id}")]),
                 ["billing", "got", number] => {
                     let entries = ["debit", "credit"].map(|it| format!("ledger {number} {it}"));
                     ("ledger", entries.to_vec())
@@ -304,6 +299,15 @@ impl Promotion<'_> {
             .flat_map(|it| read(self.east, "ledger", it, "earliest"))
             .collect()
     }
+}
+
+fn has_schema(site: &Machines, id: u64) -> bool {
+    let response = site.ask(&format!(
+        "curl --disable --silent --show-error --noproxy '*' --cacert secrets/ca.pem --user '{}' \
+         https://host1:8181/schemas/ids/{id}",
+        site.administrator()
+    ));
+    response.contains("Order")
 }
 
 /// The time and the further words of a line of the applications.
@@ -340,12 +344,5 @@ fn read(site: &Machines, topic: &str, partition: &str, offset: &str) -> Vec<Stri
          --formatter-property print.value={}",
         !is_order
     ));
-    let words = records.lines().map(|record| match topic {
-        "_schemas" => {
-            let version = serde_json::from_str::<serde_json::Value>(record);
-            format!("schema {}", version.unwrap_or_default()["id"])
-        }
-        _ => format!("{topic} {record}"),
-    });
-    words.collect()
+    records.lines().map(|it| format!("{topic} {it}")).collect()
 }
