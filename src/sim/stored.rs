@@ -71,9 +71,10 @@ pub(super) fn stray_batches(node: &SimNode, prefix: &str) -> Vec<Vec<u8>> {
             .filter(|it| it.name.starts_with(prefix) && it.name.ends_with("-stray"))
         {
             for path in files_by_offset(&dir.join(&stray.name), ".log").values() {
-                batches.extend(
-                    Batches::new(&fs::read(path).unwrap()).map(|it| it.unwrap().bytes().to_vec()),
-                );
+                // A power loss may have torn the last batch.
+                let content = fs::read(path).unwrap();
+                let intact = Batches::new(&content).map_while(Result::ok);
+                batches.extend(intact.map(|it| it.bytes().to_vec()));
             }
         }
     }

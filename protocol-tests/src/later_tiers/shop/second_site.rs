@@ -137,17 +137,15 @@ impl Sites {
     }
 
     fn revive_first_site(&mut self, losses: &Losses) {
-        self.other.machines.cluster.start_all();
+        self.other.machines.cluster.start_nodes(&FIRST_NODES);
         let west = &self.other.machines;
-        for topic in ["orders", "ledger", "stock", "jobs"] {
-            wait_until("the partitions have leaders", || {
-                !west
-                    .ask(&format!("barnabas topics --describe --topic {topic}"))
-                    .contains("Leader: none")
-            });
-        }
         let operator = self.operator("east", "west");
-        let (_, plan) = operator.try_run(west, PLAN_OF_REVERSAL);
+        let mut plan = String::new();
+        // The command fails until all partitions have leaders.
+        wait_until("the reversal has a plan", || {
+            (_, plan) = operator.try_run(west, PLAN_OF_REVERSAL);
+            plan.contains("Nothing was changed")
+        });
         let named = named_records(west, &plan);
         let unnamed = losses.records.iter().filter(|it| !named.contains(*it));
         let unnamed = Vec::from_iter(unnamed.filter(|it| !losses.aborted.contains(*it)));
