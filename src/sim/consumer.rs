@@ -10,6 +10,7 @@ use kafka_protocol::messages::offset_commit_request::{
 use kafka_protocol::messages::offset_fetch_request::{
     OffsetFetchRequestGroup, OffsetFetchRequestTopics,
 };
+use kafka_protocol::messages::offset_fetch_response::OffsetFetchResponsePartitions;
 use kafka_protocol::messages::{
     FetchRequest, FindCoordinatorRequest, OffsetCommitRequest, OffsetFetchRequest,
 };
@@ -253,6 +254,15 @@ pub(super) async fn committed_offset(
     coordinator: i32,
     partition: i32,
 ) -> Option<i64> {
+    let commit = last_commit(client, coordinator, partition).await?;
+    Some(commit.committed_offset)
+}
+
+pub(super) async fn last_commit(
+    client: &mut Client,
+    coordinator: i32,
+    partition: i32,
+) -> Option<OffsetFetchResponsePartitions> {
     let topic = OffsetFetchRequestTopics::default()
         .with_name(text(TOPIC))
         .with_partition_indexes(vec![partition]);
@@ -266,5 +276,5 @@ pub(super) async fn committed_offset(
     succeeded(response.groups[0].error_code, COORDINATOR_ERRORS)?;
     let response = &response.groups[0].topics[0].partitions[0];
     succeeded(response.error_code, COORDINATOR_ERRORS)?;
-    Some(response.committed_offset)
+    Some(response.clone())
 }

@@ -100,7 +100,10 @@ impl Site {
     pub(super) async fn committed_offset(&self) -> i64 {
         let fetch = async |client: &mut Client| {
             let coordinator = consumer::find_coordinator(client).await?;
-            consumer::committed_offset(client, coordinator, CONSUMED.1).await
+            let commit = consumer::last_commit(client, coordinator, CONSUMED.1).await?;
+            // This group commits no epochs. The coordinator adds one if the offset may be in a tail
+            // that was set aside, and no leader responds. Consumers then ask the leader themselves.
+            (commit.committed_leader_epoch < 0).then_some(commit.committed_offset)
         };
         Client::new(&self.world).retry(fetch).await
     }
