@@ -177,7 +177,7 @@ impl Reversal {
                 let tails = topic.tails.iter().map(|it| {
                     let Range { start, end } = it.offsets;
                     format!(
-                        "\n  Partition {}: the offsets {start} to {}.",
+                        "\nPartition {}: the offsets {start} to {}.",
                         it.partition,
                         end - 1
                     )
