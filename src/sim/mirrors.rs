@@ -88,9 +88,10 @@ pub(super) async fn promote_as_planned(source: &Site, target: &Site) {
         let access = source.access();
         let planned = PlannedMove::connect(&access, Selection::all(), QUIET_TIME, CATCH_UP_TIME);
         let mut planned = planned.await?;
+        promotion.resume().await?;
         let state = promotion.check(&mut planned).await?;
         let promoted = promotion.execute_planned(&mut planned, &state);
-        Box::pin(promoted).await.map(drop)
+        Box::pin(promoted).await
     };
     Box::pin(repeat("promote", command)).await;
 }

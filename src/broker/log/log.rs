@@ -267,6 +267,12 @@ impl Log {
         self.producers.count()
     }
 
+    /// When the newest segment with records was last written; `None` if that is unknown.
+    pub fn last_write_ms(&self) -> Option<i64> {
+        let newest = self.segments.iter().rfind(|it| it.size() > 0)?;
+        newest.modified_ms().ok()
+    }
+
     pub fn has_producers(&self) -> bool {
         !self.producers.is_empty()
     }

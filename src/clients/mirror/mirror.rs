@@ -101,6 +101,21 @@ impl Mirror {
         problems.extend(aligned);
         problems.extend(find_unwritable(topics, shared).await?);
         check(&problems)?;
+        let mut promoted = topics.chosen(shared);
+        promoted.retain(|it| {
+            topics
+                .links
+                .get(it)
+                .is_some_and(|it| it.link.state == LinkState::Promoted)
+        });
+        if !promoted.is_empty() {
+            promoted.truncate(NAMED_PROBLEMS_MAX);
+            warn!(
+                "topics that are promoted at the target are not copied, such as {}. To make them \
+                 copies again, run `barnabas mirror reverse`",
+                promoted.join(", ")
+            );
+        }
         if topics.chosen(shared).is_empty() {
             warn!(
                 "the source lists no topic that matches; the mirror waits for one. It sees only \

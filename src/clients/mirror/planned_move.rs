@@ -62,6 +62,40 @@ impl PlannedMove {
         })
     }
 
+    /// Fails if the source has got records since its topics were promoted.
+    pub async fn check_earlier(&mut self, promotion: &mut Promotion) -> Result<(), String> {
+        let layout = &self.source.layout;
+        let mut last_copied_epochs = BTreeMap::new();
+        for topic in promotion
+            .earlier
+            .iter()
+            .filter(|it| layout.has_source(&it.name, &it.link.source))
+        {
+            let epoch = topic.link.stop_epoch.0 - 1;
+            let partitions = promotion.target.layout.partitions_of(&topic.name);
+            let common = partitions.take(layout.partitions_of(&topic.name).count());
+            last_copied_epochs.extend(common.map(|it| (it, epoch)));
+        }
+        let partitions = Vec::from_iter(last_copied_epochs.keys().cloned());
+        let ends = self.source.offsets(&partitions, LATEST).await?;
+        let copied_ends = promotion.target.admin.epoch_ends(&last_copied_epochs).await;
+        let mut problems = Problems::new();
+        for (partition, copied) in copied_ends.map_err(|why| promotion.target.failure(&why))? {
+            if let Ok(Some((_, copied_end))) = copied
+                && ends.get(&partition).is_some_and(|end| *end > copied_end)
+            {
+                let (topic, index) = partition;
+                let why = format!(
+                    "it was promoted earlier, and partition {index} of the source has later records \
+                     from offset {copied_end} on, which no mirror copies. If the source is the live \
+                     side now, run `barnabas mirror reverse` first"
+                );
+                problems.insert(topic, why);
+            }
+        }
+        fail_on(&problems)
+    }
+
     pub(crate) async fn wait_until_quiet(
         &mut self,
         topics: &[MirroredTopic],
@@ -213,6 +247,14 @@ impl PlannedMove {
             // Compaction or retention at the source may have removed the record.
             let original = at_source.get(partition).copied().flatten();
             let is_different = original.is_some_and(|it| it != position.last_record);
+            if position.open_transactions > 0 {
+                let (topic, index) = partition;
+                let why = format!(
+                    "partition {index} has a transaction that is open only in the copy. Delete the \
+                     copy to begin anew, or abort it by a promotion with --allow-loss"
+                );
+                problems.insert(topic.clone(), why);
+            }
             if is_different || position.log_end > end_of(partition) {
                 let (topic, index) = partition;
                 let why = format!(

@@ -6,7 +6,7 @@ use crate::progress::{Delivery, Fetched, News, Progress};
 use crate::side::Leader;
 use barnabas_protocol::mirror::Position;
 use barnabas_protocol::records::build::BatchBuilder;
-use barnabas_protocol::records::copies::fingerprints;
+use barnabas_protocol::records::copies::last_fingerprint;
 
 const NOW: i64 = 1_000_000;
 
@@ -40,7 +40,7 @@ fn locate(progress: &mut Progress, last_batch: &Bytes) {
             .unwrap()
             .wants_last_record
     );
-    let last_record = fingerprints(last_batch).pop().unwrap_or_default();
+    let last_record = last_fingerprint(last_batch).unwrap_or_default();
     let position = Position {
         last_record,
         ..at(last_record.offset + 1)

@@ -27,6 +27,8 @@ pub struct Promotion {
     pub(crate) topics: Vec<MirroredTopic>,
     /// The chosen topics that are writable already.
     pub promoted: Vec<String>,
+    /// Those of them that were promoted before this command.
+    pub(crate) earlier: Vec<MirroredTopic>,
     pub(crate) chosen: Selection,
     /// The names of all chosen topics that have a link.
     pub(crate) linked: BTreeSet<String>,
@@ -60,14 +62,12 @@ impl Promotion {
         }
         let linked = topics.iter().map(|it| it.name.clone()).collect();
         let is_promoted = |it: &mut MirroredTopic| it.link.state == LinkState::Promoted;
-        let promoted = topics
-            .extract_if(.., is_promoted)
-            .map(|it| it.name)
-            .collect();
+        let earlier = Vec::from_iter(topics.extract_if(.., is_promoted));
         Ok(Self {
             target,
             topics,
-            promoted,
+            promoted: earlier.iter().map(|it| it.name.clone()).collect(),
+            earlier,
             chosen: chosen.clone(),
             linked,
         })

@@ -13,7 +13,7 @@ pub struct Settings {
     pub target: ClusterOptions,
     pub topics: Selection,
     pub groups: Selection,
-    /// For new topics; `None` takes that of the source, as far as the target has brokers.
+    /// For new topics; `None` takes that of the source or three, as far as the target has brokers.
     pub replication_factor: Option<i16>,
     /// Options that all copies get in place of those of their sources.
     pub topic_options: Vec<(String, String)>,

@@ -22,6 +22,8 @@ const LOGGER: &str = "barnabas::mirror";
 
 /// The topics in one request about options, whose response has dozens of entries for each.
 pub(crate) const TOPICS_PER_REQUEST: usize = 200;
+/// Some hosted services list one replica, since they keep their records in a store.
+const REPLICAS_MIN: usize = 3;
 /// The partitions in one request that creates topics. The controller refuses 10,000.
 const NEW_PARTITIONS_MAX: usize = 4000;
 
@@ -289,7 +291,7 @@ impl TopicKeeper {
         brokers: usize,
     ) -> NewTopic {
         let original = &self.source.layout.topics[name];
-        let replicas = original.replicas.min(brokers);
+        let replicas = original.replicas.max(REPLICAS_MIN).min(brokers);
         let settings = &shared.settings;
         NewTopic {
             name: name.to_owned(),

@@ -106,6 +106,8 @@ fn a_planned_move_is_refused_while_anything_is_missing_or_moving() {
     pair.sites.promote();
     assert_copied(&mut source, &mut target, "t");
     pair.sites.expect(&promote, 0, &["Promoted earlier: t."]);
+    write(&mut source, "t", "forgotten", 0..1);
+    pair.sites.expect(&promote, 1, &["which no mirror copies"]);
 }
 
 #[test]

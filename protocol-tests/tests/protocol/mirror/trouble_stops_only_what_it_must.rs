@@ -7,9 +7,10 @@ use protocol_tests::log_dirs::copy_dir;
 use protocol_tests::mirror::{Sites, stop, wait_for_output};
 use protocol_tests::ports::free_port;
 use protocol_tests::skip_unless_barnabas;
-use protocol_tests::topics::{delete_records, delete_topic};
+use protocol_tests::topics::{create_topic, delete_records, delete_topic, set_option};
 use protocol_tests::transactions::{TransactionVersion, TransactionalProducer, read_committed};
-use protocol_tests::wire::{list_offsets, topic_name};
+use protocol_tests::wait::wait_until;
+use protocol_tests::wire::{fetch, list_offsets, topic_name};
 
 use super::pair::{Pair, SMALL, assert_copied, partition_count, records, wait_for_end, write};
 
@@ -197,4 +198,51 @@ fn the_copy_goes_on_after_failovers_on_both_sides() {
         60
     );
     assert_eq!(target.partitions_at(1, "t").unwrap()[0].replicas.len(), 3);
+}
+
+#[test]
+fn a_marker_that_the_source_has_compacted_away_reveals_no_aborted_record() {
+    skip_unless_barnabas!();
+    let pair = Pair::start_with(&[("log.cleaner.backoff.ms", "20")], &[]);
+    let (mut source, mut target) = pair.connect();
+    let eager = [
+        ("cleanup.policy", "compact"),
+        ("delete.retention.ms", "1"),
+        ("min.cleanable.dirty.ratio", "0"),
+        ("segment.ms", "1"),
+    ];
+    create_topic(&mut source, "t", &eager);
+    let [mut first, mut second] = ["first", "second"]
+        .map(|id| TransactionalProducer::init(&mut source, id, TransactionVersion::V2));
+    let mirror = pair
+        .sites
+        .start("--topics t --topic-config min.compaction.lag.ms=3600000");
+    set_option(&mut source, "t", "min.compaction.lag.ms", "3600000");
+    first.send(&mut source, "t", 0, "aborted");
+    second.send(&mut source, "t", 0, "open");
+    first.abort(&mut source);
+    wait_for_end(&mut target, "t", 1);
+    stop(&mirror);
+
+    second.commit(&mut source);
+    set_option(&mut source, "t", "min.compaction.lag.ms", "0");
+    wait_until("the marker at offset 2 is gone", || {
+        first.send(&mut source, "t", 0, "later");
+        first.commit(&mut source);
+        let response = source.call(12, &fetch("t", 2));
+        let batches = response.responses[0].partitions[0]
+            .records
+            .as_ref()
+            .unwrap();
+        !batches.is_empty() && batches[..8] != 2_i64.to_be_bytes()
+    });
+    let _mirror = pair.sites.start("--topics t");
+    let status = pair
+        .sites
+        .wait_for_status("t", |it| it["state"] == "stopped");
+    assert!(
+        status.to_string().contains("delete.retention.ms"),
+        "{status}"
+    );
+    assert_eq!(target.end_offset("t", 0), 1);
 }

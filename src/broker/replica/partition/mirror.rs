@@ -3,6 +3,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
 
@@ -41,6 +42,11 @@ pub enum MirrorFault {
     Corrupt,
     #[error("a batch overlaps the end of the copy at offset {0}")]
     Overlap(i64),
+    #[error(
+        "the mirror was away for longer than delete.retention.ms, and the source may have compacted \
+         away the end of a transaction, so aborted records could become visible"
+    )]
+    MissedMarker,
     #[error(transparent)]
     Partition(#[from] PartitionFault),
 }
@@ -81,7 +87,7 @@ impl Partition {
         !link.is_return()
             && self.name.partition < link.first_partitions
             && self.last_epoch().is_some_and(|it| it < link.first_epoch)
-            && self.reader().size() > 0
+            && (self.reader().size() > 0 || self.reader().has_remote_part())
     }
 
     /// The leader epoch of the last batch. Only that one is certain: a mirrored log has gaps, and the
@@ -191,8 +197,12 @@ impl Partition {
         if first_offset.is_some_and(|it| it < end) {
             return Err(MirrorFault::Overlap(end));
         }
-        self.count_copies(&new);
+        let new = new.slice(..bytes_within_segment(&new));
         let has_gap = (end + 1..copies::OFFSET_MAX).contains(&append.log_start);
+        if !has_gap && self.may_lack_marker(log, &new) {
+            return Err(MirrorFault::MissedMarker);
+        }
+        self.count_copies(&new);
         let Some(resumption) = first_offset.or_else(|| has_gap.then_some(append.log_start)) else {
             return Ok(new);
         };
@@ -220,6 +230,24 @@ impl Partition {
         }
         bridge.extend_from_slice(&new);
         Ok(bridge.into())
+    }
+
+    /// Whether these batches may lack the marker of an open transaction, which would then end with the
+    /// outcome of a later one. The source keeps a marker for `delete.retention.ms` after it has
+    /// removed the records. So only a transaction that was copied before such a pause is at risk.
+    fn may_lack_marker(&self, log: &Log, batches: &[u8]) -> bool {
+        let config = log.config();
+        if !config.compact || self.reader().first_open_txn_offset().is_none() {
+            return false;
+        }
+        let end = log.log_end_offset();
+        let expired_ms = clock::wall_ms().saturating_sub(config.delete_retention_ms);
+        if log.last_write_ms().is_some_and(|it| it <= expired_ms) {
+            self.mirror_resumption.store(end, Ordering::Relaxed);
+        }
+        let resumption = self.mirror_resumption.load(Ordering::Relaxed).min(end);
+        let suspects = self.suspects(end, resumption, batches);
+        suspects.is_some_and(|it| it.are_among(&log.active_producers()))
     }
 
     fn count_copies(&self, batches: &[u8]) {
@@ -270,6 +298,14 @@ impl Partition {
             return Ok(None);
         };
         let bytes = slice.read().map_err(|_| PartitionFault::Offline)?;
-        Ok(copies::fingerprints(&bytes).pop())
+        Ok(copies::last_fingerprint(&bytes))
     }
+}
+
+/// The size of the leading batches whose offsets fit into one segment. A few bytes could otherwise
+/// create any number of files. The mirror finds that the log ends earlier, and sends the rest again.
+fn bytes_within_segment(batches: &[u8]) -> usize {
+    let first = AnyBatches::new(batches).flatten().next();
+    let limit = first.map_or(0, |it| it.last_offset() + i64::from(i32::MAX));
+    copies::bytes_below(batches, limit)
 }

@@ -9,6 +9,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use crate::partition::Partition;
+use barnabas_log::producers::ActiveProducer;
 use barnabas_os::{clock, tasks};
 use barnabas_protocol::follower_fetch::FollowerPosition;
 use barnabas_protocol::records::any_batch::AnyBatches;
@@ -22,26 +23,49 @@ impl Partition {
         first_fetched_offset: i64,
         batches: &Bytes,
     ) -> bool {
-        let reader = self.reader();
         let end = position.log_end_offset;
-        let is_earlier = |offset: i64| offset < first_fetched_offset;
-        if !reader.first_open_txn_offset().is_some_and(is_earlier) {
-            return false;
-        }
-        let Some(ended) = markers_before_removal(batches, end) else {
+        let Some(suspects) = self.suspects(end, first_fetched_offset, batches) else {
             return false;
         };
-        let expired_ms = clock::wall_ms().saturating_sub(reader.config().delete_retention_ms);
         let this = self.clone();
         let producers = tasks::spawn_blocking(move || this.with_log(|log| log.active_producers()));
+        suspects.are_among(&producers.await.unwrap_or_default())
+    }
 
-        // Compaction keeps a marker for at least `delete.retention.ms`, so only an older
-        // transaction can have lost it. A transaction whose marker precedes the first removed
-        // offset is safe too.
-        producers.await.unwrap_or_default().iter().any(|it| {
-            it.txn_start_offset.is_some_and(is_earlier)
-                && it.last_timestamp <= expired_ms
-                && !ended.contains(&it.producer_id)
+    /// `None` if no transaction that is open at `end` can have lost its marker.
+    pub(crate) fn suspects(
+        &self,
+        end: i64,
+        first_fetched_offset: i64,
+        batches: &[u8],
+    ) -> Option<Suspects> {
+        let reader = self.reader();
+        let first_open = reader.first_open_txn_offset();
+        first_open.filter(|it| *it < first_fetched_offset)?;
+        Some(Suspects {
+            ended: markers_before_removal(batches, end)?,
+            first_fetched_offset,
+            expired_ms: clock::wall_ms().saturating_sub(reader.config().delete_retention_ms),
+        })
+    }
+}
+
+/// Describes the open transactions that may have lost their marker.
+pub(crate) struct Suspects {
+    first_fetched_offset: i64,
+    expired_ms: i64,
+    ended: Vec<i64>,
+}
+
+impl Suspects {
+    /// Compaction keeps a marker for at least `delete.retention.ms`, so only an older transaction can
+    /// have lost it. A transaction whose marker precedes the first removed offset is safe too.
+    pub(crate) fn are_among(&self, producers: &[ActiveProducer]) -> bool {
+        producers.iter().any(|it| {
+            it.txn_start_offset
+                .is_some_and(|it| it < self.first_fetched_offset)
+                && it.last_timestamp <= self.expired_ms
+                && !self.ended.contains(&it.producer_id)
         })
     }
 }

@@ -27,7 +27,7 @@ mod follower_append;
 mod follower_throttle;
 pub(crate) mod held_leaders;
 mod leader_link;
-mod missed_markers;
+pub(crate) mod missed_markers;
 mod slow_dirs;
 pub mod stats;
 mod tasks;

@@ -37,7 +37,7 @@ pub(super) struct CopyArgs {
     groups: GroupArgs,
     #[command(flatten)]
     extras: ExtraArgs,
-    /// The replicas of new topics. [default: as at the source, but at most one for each broker]
+    /// The replicas of new topics. [default: as at the source and at least 3, but at most one for each broker]
     #[arg(long, value_name = "COUNT", value_parser = clap::value_parser!(i16).range(1..))]
     replication_factor: Option<i16>,
     /// An option that all copies get in place of their source's; can be repeated.

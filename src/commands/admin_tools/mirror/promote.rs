@@ -56,6 +56,9 @@ pub(super) async fn run(args: &PromoteArgs) -> Result<String, String> {
     }
     let names = promotion.names();
     if names.is_empty() {
+        if !args.allow_loss {
+            connect(args).await?.check_earlier(&mut promotion).await?;
+        }
         return Ok(String::new());
     }
     let result = if args.allow_loss {
@@ -79,14 +82,18 @@ pub(super) async fn run(args: &PromoteArgs) -> Result<String, String> {
     Ok(String::new())
 }
 
-async fn promote_as_planned(args: &PromoteArgs, promotion: &mut Promotion) -> Result<(), String> {
+async fn connect(args: &PromoteArgs) -> Result<PlannedMove, String> {
     let source = args.source.options()?;
     let groups = args.groups.selection()?;
-    let planned =
-        PlannedMove::connect(&source, groups.clone(), args.quiet_time, args.timeout).await;
-    let mut planned = planned.map_err(|why| {
+    let planned = PlannedMove::connect(&source, groups, args.quiet_time, args.timeout).await;
+    planned.map_err(|why| {
         format!("{why}\nIf the source is lost, pass --allow-loss in place of its address.")
-    })?;
+    })
+}
+
+async fn promote_as_planned(args: &PromoteArgs, promotion: &mut Promotion) -> Result<(), String> {
+    let mut planned = connect(args).await?;
+    let groups = args.groups.selection()?;
     let unpromoted = |why| format!("{why}\nNo topic is promoted.");
     let extras = Box::pin(args.extras.connect(&args.source, &args.target, &groups));
     let extras = extras.await.map_err(unpromoted)?;

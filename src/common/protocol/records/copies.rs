@@ -4,7 +4,7 @@ use super::any_batch::{AnyBatch, AnyBatches};
 use super::batch::Batch;
 use super::build::BatchBuilder;
 use super::checksum::crc32c;
-use super::record::Records;
+use super::record::{Record, Records};
 use crate::mirror::Fingerprint;
 use barnabas_base::{LeaderEpoch, TopicId};
 
@@ -59,31 +59,31 @@ pub fn empty_batch(offset: i64, epoch: LeaderEpoch) -> Vec<u8> {
         .expect("building a batch in memory never fails")
 }
 
-/// The fingerprints of the records in the first of these batches. They depend on nothing that
-/// compaction or a mirror changes. There are none if the batch is unreadable or has an old format.
-pub fn fingerprints(batches: &[u8]) -> Vec<Fingerprint> {
-    let Ok(batch) = Batch::parse(batches) else {
-        return Vec::new();
-    };
-    let Ok(records) = Records::decompress(&batch, DECOMPRESSED_BYTES_MAX) else {
-        return Vec::new();
-    };
-    let header = &batch.header;
-    let checksum = |field: Option<&[u8]>| crc32c(field.unwrap_or_default());
-    let records = records.iter().map_while(Result::ok);
-    let fingerprints = records.map(|it| Fingerprint {
-        offset: header.base_offset.saturating_add(it.offset_delta.into()),
-        timestamp: header.record_timestamp(it.timestamp_delta),
-        checksum: (checksum(it.key).rotate_left(16) ^ checksum(it.value)).cast_signed(),
-    });
-    fingerprints.collect()
+/// The fingerprint of the last record in the first of these batches.
+pub fn last_fingerprint(batches: &[u8]) -> Option<Fingerprint> {
+    fingerprint_of_last(batches, |_| true)
 }
 
 /// The fingerprint of the record at this offset, if the first of these batches has one.
 pub fn fingerprint_at(batches: &[u8], offset: i64) -> Option<Fingerprint> {
-    fingerprints(batches)
-        .into_iter()
-        .find(|it| it.offset == offset)
+    fingerprint_of_last(batches, |it| it == offset)
+}
+
+/// A fingerprint depends on nothing that compaction or a mirror changes. There is none if the batch is
+/// unreadable or has an old format.
+fn fingerprint_of_last(batches: &[u8], has_offset: impl Fn(i64) -> bool) -> Option<Fingerprint> {
+    let batch = Batch::parse(batches).ok()?;
+    let header = &batch.header;
+    let offset_of = |it: &Record<'_>| header.base_offset.saturating_add(it.offset_delta.into());
+    let records = Records::decompress(&batch, DECOMPRESSED_BYTES_MAX).ok()?;
+    let intact = records.iter().map_while(Result::ok);
+    let record = intact.filter(|it| has_offset(offset_of(it))).last()?;
+    let checksum = |field: Option<&[u8]>| crc32c(field.unwrap_or_default());
+    Some(Fingerprint {
+        offset: offset_of(&record),
+        timestamp: header.record_timestamp(record.timestamp_delta),
+        checksum: (checksum(record.key).rotate_left(16) ^ checksum(record.value)).cast_signed(),
+    })
 }
 
 /// Separates the producer ids of mirrored batches from those that the target hands out.
@@ -154,7 +154,7 @@ mod tests {
         assert!(batch.check_crc().is_ok());
         assert_eq!(batch.header.partition_leader_epoch, 3);
         assert_eq!(batch.header.producer_id, 8);
-        assert_eq!(fingerprints(&adopted), fingerprints(&sent));
+        assert_eq!(last_fingerprint(&adopted), last_fingerprint(&sent));
     }
 
     #[test]
@@ -173,9 +173,10 @@ mod tests {
 
     #[test]
     fn a_fingerprint_shows_the_value_but_not_the_codec() {
-        let plain = fingerprints(&batch(5, b"a", Codec::None));
-        assert_eq!([plain[1].offset, plain[1].timestamp], [6, 2000]);
-        assert_eq!(fingerprints(&batch(5, b"a", Codec::Gzip)), plain);
-        assert_ne!(fingerprints(&batch(5, b"b", Codec::None))[1], plain[1]);
+        let last = |value, codec| last_fingerprint(&batch(5, value, codec)).unwrap();
+        let plain = last(b"a", Codec::None);
+        assert_eq!([plain.offset, plain.timestamp], [6, 2000]);
+        assert_eq!(last(b"a", Codec::Gzip), plain);
+        assert_ne!(last(b"b", Codec::None), plain);
     }
 }

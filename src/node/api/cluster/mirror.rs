@@ -1,6 +1,7 @@
 //! The private APIs of `barnabas mirror`, version 0. Clients send them on any listener, and need
 //! rights on the topics, but not those of a node.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -76,12 +77,11 @@ pub(crate) async fn alter(
 }
 
 fn authorize_change(ctx: &NodeContext, change: &LinkChange) -> Result<(), Refusal> {
-    if change.action != LinkAction::Return {
-        return authorize(ctx, change.topic, &[Operation::Alter]);
+    if change.action == LinkAction::Return {
+        // This deletes records, and lets a mirror end the transactions of this cluster's producers.
+        ctx.authorize_on_cluster(Operation::Alter)?;
+        authorize(ctx, change.topic, &[Operation::Delete])?;
     }
-    // This deletes records, and lets a mirror end the transactions of this cluster's producers.
-    ctx.authorize_on_cluster(Operation::Alter)?;
-    authorize(ctx, change.topic, &[Operation::Delete])?;
     authorize_writer(ctx, change.topic)
 }
 
@@ -158,6 +158,10 @@ pub(crate) async fn records(
     request: Arc<MirrorRecordsRequest>,
 ) -> Result<Reply<PrivateResponse>, Refusal> {
     let (appends, mut batches) = mirror::decode_request::<Append>(&request.0)?;
+    let partitions = BTreeSet::from_iter(appends.iter().map(|it| (it.topic, it.partition)));
+    if partitions.len() < appends.len() {
+        return Err(invalid_request("the request names a partition twice"));
+    }
     let mut appended = Vec::with_capacity(appends.len());
     for append in &appends {
         let size = usize::try_from(append.batch_bytes).ok();
@@ -251,7 +255,9 @@ fn authorize(ctx: &NodeContext, topic: TopicId, operations: &[Operation]) -> Res
 fn refusal(fault: MirrorFault) -> Refusal {
     let code = match &fault {
         MirrorFault::OtherLink => ErrorCode::FencedLeaderEpoch,
-        MirrorFault::OwnRecords | MirrorFault::Overlap(_) => ErrorCode::InvalidRecord,
+        MirrorFault::OwnRecords | MirrorFault::Overlap(_) | MirrorFault::MissedMarker => {
+            ErrorCode::InvalidRecord
+        }
         MirrorFault::Corrupt => ErrorCode::CorruptMessage,
         MirrorFault::Partition(fault) => partition_error(fault.clone()),
     };
