@@ -80,20 +80,21 @@ fn start_mirror(host: &Rc<Host>, settings: Settings) -> Rc<Process> {
 
 /// `mirror promote` in a planned move.
 pub(super) async fn promote_as_planned(source: &Site, target: &Site) {
-    let command = async || {
-        let mut promotion = Promotion::of(&target.access(), &Selection::all()).await?;
-        if promotion.names().is_empty() {
-            return Ok(());
-        }
-        let access = source.access();
-        let planned = PlannedMove::connect(&access, Selection::all(), QUIET_TIME, CATCH_UP_TIME);
-        let mut planned = planned.await?;
-        promotion.resume().await?;
-        let state = promotion.check(&mut planned).await?;
-        let promoted = promotion.execute_planned(&mut planned, &state);
-        Box::pin(promoted).await
-    };
+    let command = async || try_to_promote(source, target).await;
     Box::pin(repeat("promote", command)).await;
+}
+
+async fn try_to_promote(source: &Site, target: &Site) -> Result<(), String> {
+    let mut promotion = Promotion::of(&target.access(), &Selection::all()).await?;
+    if promotion.names().is_empty() {
+        return Ok(());
+    }
+    let access = source.access();
+    let planned = PlannedMove::connect(&access, Selection::all(), QUIET_TIME, CATCH_UP_TIME);
+    let mut planned = planned.await?;
+    promotion.resume().await?;
+    let state = promotion.check(&mut planned).await?;
+    Box::pin(promotion.execute_planned(&mut planned, &state)).await
 }
 
 /// `mirror promote --allow-loss`.
@@ -109,19 +110,25 @@ pub(super) async fn promote_with_loss(target: &Site) {
 /// `mirror reverse`. Returns what its last plan for each topic has named.
 pub(super) async fn reverse(promoted: &Site, returning: &Site) -> Tails {
     let mut named = Tails::new();
-    let command = async || {
-        let source = promoted.access();
-        let mut reversal = Reversal::plan(&source, &returning.access(), &Selection::all()).await?;
-        for topic in &reversal.topics {
-            for tail in &topic.tails {
-                named.insert((topic.name.clone(), tail.partition), tail.offsets.clone());
-            }
-        }
-        reversal.execute().await?;
-        reversal.refused.into_values().next().map_or(Ok(()), Err)
-    };
+    let command = async || try_to_reverse(promoted, returning, &mut named).await;
     Box::pin(repeat("reverse", command)).await;
     named
+}
+
+async fn try_to_reverse(
+    promoted: &Site,
+    returning: &Site,
+    named: &mut Tails,
+) -> Result<(), String> {
+    let source = promoted.access();
+    let mut reversal = Reversal::plan(&source, &returning.access(), &Selection::all()).await?;
+    for topic in &reversal.topics {
+        for tail in &topic.tails {
+            named.insert((topic.name.clone(), tail.partition), tail.offsets.clone());
+        }
+    }
+    reversal.execute().await?;
+    reversal.refused.into_values().next().map_or(Ok(()), Err)
 }
 
 async fn repeat<T>(name: &str, mut command: impl AsyncFnMut() -> Result<T, String>) -> T {
