@@ -204,7 +204,7 @@ impl Promotion<'_> {
 
     fn group_time_ms(&self, group: &str) -> i64 {
         self.time_ms(&format!(
-            "The group {group} may read again what it has read since "
+            "The group {group} may read again what it had not committed by "
         ))
     }
 

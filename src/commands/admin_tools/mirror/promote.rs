@@ -190,7 +190,7 @@ fn losses(state: &TopicState, now_ms: i64) -> Vec<String> {
         let id = printable(&group.group);
         lines.push(if group.delay_ms >= 0 {
             format!(
-                "The group {id} may read again what it has read since {}.",
+                "The group {id} may read again what it had not committed by {}.",
                 utc(now_ms - group.delay_ms)
             )
         } else {
