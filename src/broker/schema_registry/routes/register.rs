@@ -74,11 +74,11 @@ pub(super) fn register(call: &Call<'_>, subject: &str) -> Result<Done> {
     let state = call.state;
     let mut draft = Draft::read(call)?;
     let config = Config::of(call, Some(subject));
-    let mode = match Mode::of(state, Some(subject)) {
+    let mut mode = Mode::of(state, Some(subject));
+    if mode == Mode::ReadWrite && call.flag("import") {
         // The mirror imports in this way, so that it leaves no mode behind if it is killed.
-        Mode::ReadWrite if call.flag("import") => Mode::Import,
-        mode => mode,
-    };
+        mode = Mode::Import;
+    }
     let is_import = mode == Mode::Import;
     // Some clients send 0 for no id.
     draft.id = draft.id.filter(|it| is_import || *it != 0);
