@@ -109,6 +109,18 @@ fn candidates(
     fitting
 }
 
+/// The [`candidates`] that the reversal of a mirror has not given up.
+fn candidates_of(
+    partition: &Partition,
+    listed: &PartitionSegments,
+    end: LogEnd,
+    epoch: LeaderEpoch,
+) -> Vec<Arc<RemoteSegment>> {
+    let mut found = candidates(listed, end, epoch);
+    found.retain(|it| partition.may_continue_after(it.offsets.end, LeaderEpoch(it.last_epoch())));
+    found
+}
+
 /// The start offset of a log that continues with the history of a remote segment. Retention has
 /// usually deleted more since that history was uploaded, which only `__remote_log_metadata` shows.
 fn log_start_after(listed: &PartitionSegments, end: LogEnd, of_history: i64) -> i64 {
@@ -143,7 +155,9 @@ impl TieredStorage {
             return Ok(());
         }
         let end = LogEnd::of(partition, &self.metadata().image).await?;
-        let is_behind = listed.with_partition(key, |it| !candidates(it, end, epoch).is_empty())?;
+        let is_behind = listed.with_partition(key, |it| {
+            !candidates_of(partition, it, end, epoch).is_empty()
+        })?;
         // A producer may be waiting for the high watermark to pass its records. If the log were
         // continued now, the records from the store would take those offsets, and the producer
         // would be acknowledged for records that are gone. So this waits for a later round.
@@ -180,6 +194,10 @@ impl TieredStorage {
         let Some(epoch) = partition.held_epoch() else {
             return;
         };
+        if let Some((epoch, fork)) = partition.held_fork() {
+            let go_back = || self.go_back_to_fork(&partition, epoch, fork);
+            return self.retry_while_held(&partition, epoch, go_back).await;
+        }
         // The disaster that led to a rebuild of the quorum may have left `__remote_log_metadata`
         // without enough replicas, so the store is searched as well. If the topic can be read, it
         // decides alone, since it also shows whether this is the right store.
@@ -306,7 +324,7 @@ impl TieredStorage {
             return Ok(());
         }
         let end = LogEnd::of(partition, &self.metadata().image).await?;
-        let candidates = candidates(&listed, end, epoch);
+        let candidates = candidates_of(partition, &listed, end, epoch);
         if candidates.is_empty() {
             return Ok(());
         }

@@ -50,6 +50,7 @@
 //! - `portion`: divides chunks when there are many readers.
 //! - `resume`: lets a new replica skip the remote part.
 //! - `continuation`: lets a leader that lacks remote records continue after them.
+//! - `reversal`: lets a leader give up the remote records beyond the fork of a mirror.
 //! - `backup`: what the backup needs, and the segments that stay for it.
 //! - `limits`: bounds the rates and the number of jobs.
 //! - `stats`: counts for the metrics.
@@ -76,6 +77,7 @@ pub mod reach;
 mod reads;
 mod removal;
 mod resume;
+mod reversal;
 mod rounds;
 pub mod stats;
 mod storage;

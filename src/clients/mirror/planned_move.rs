@@ -13,6 +13,7 @@ use crate::topics::MORE_PARTITIONS;
 use barnabas_admin::groups::GroupFilter;
 use barnabas_admin::{Mode, Partition};
 use barnabas_base::units::counted;
+use barnabas_client::consumer::IsolationLevel::ReadUncommitted;
 use barnabas_client::consumer::search::Fetched;
 use barnabas_client::{ClientError, ClusterOptions, EARLIEST, LATEST, Retries};
 use barnabas_os::clock;
@@ -167,7 +168,10 @@ impl PlannedMove {
         let is_open = |end: i64, it: &Fetched| {
             (0..end.min(it.high_watermark)).contains(&it.last_stable_offset)
         };
-        let open = self.source.read_at(&state.ends, is_open).await?;
+        let open = self
+            .source
+            .read_at(&state.ends, ReadUncommitted, is_open)
+            .await?;
         let open = open.into_iter().filter(|it| it.1).map(|((topic, index), _)| {
             let why = format!(
                 "partition {index} has an open transaction at the source. Stop its producer, and \
@@ -239,9 +243,11 @@ impl PlannedMove {
             .filter(|it| state.ends.contains_key(it.0));
         let last_records = last_records.map(|(it, at)| (it.clone(), at.last_record.offset));
         let last_records = BTreeMap::from_iter(last_records.filter(|it| it.1 >= 0));
-        let at_source = self.source.read_at(&last_records, |offset, it| {
-            fingerprint_at(&it.batches, offset)
-        });
+        let at_source = self
+            .source
+            .read_at(&last_records, ReadUncommitted, |offset, it| {
+                fingerprint_at(&it.batches, offset)
+            });
         let at_source = at_source.await?;
         for (partition, position) in &asked.found {
             // Compaction or retention at the source may have removed the record.

@@ -13,14 +13,13 @@ use crate::side::Side;
 use crate::topics::{TOPICS_PER_REQUEST, options_of};
 use barnabas_admin::Partition;
 use barnabas_admin::configs::Entry;
+use barnabas_client::consumer::IsolationLevel;
 use barnabas_client::consumer::search::Fetched;
 use barnabas_client::{ClusterOptions, EARLIEST, LATEST};
 use barnabas_os::clock;
 use barnabas_protocol::mirror::{LinkAction, LinkChange, LinkState, MirroredTopic, Source};
 use barnabas_protocol::records::copies::fingerprint_at;
 
-/// The timestamp that stands for the last offset in remote storage in ListOffsets (KIP-1005).
-const LATEST_TIERED: i64 = -5;
 /// The target's topics must get no record for this long.
 const QUIET_TIME: Duration = Duration::from_secs(1);
 /// How long the leaders have to set their records aside.
@@ -42,6 +41,7 @@ pub struct ReversedTopic {
     pub name: String,
     /// Only the partitions that give up records.
     pub tails: Vec<Tail>,
+    pub is_tiered: bool,
     change: LinkChange,
 }
 
@@ -140,6 +140,7 @@ impl Reversal {
             let mut topic = ReversedTopic {
                 name: copy.name.clone(),
                 tails: Vec::new(),
+                is_tiered: has(&options, "remote.storage.enable", "true"),
                 change: LinkChange {
                     topic: self.target.layout.topics[&copy.name].id,
                     action: LinkAction::Return,
@@ -171,27 +172,11 @@ impl Reversal {
                     });
                 }
             }
-            if has(&options, "remote.storage.enable", "true")
-                && self.has_remote_tail(&topic).await?
-            {
-                let tails = topic.tails.iter().map(|it| {
-                    let Range { start, end } = it.offsets;
-                    format!(
-                        "\nPartition {}: the offsets {start} to {}.",
-                        it.partition,
-                        end - 1
-                    )
-                });
-                let why = format!(
-                    "the source lacks these records. Some are in remote storage already, from where \
-                     they cannot be set aside. Save them, delete the topic at the target, and mirror \
-                     it anew.{}",
-                    String::from_iter(tails)
-                );
-                self.refused.insert(topic.name, why);
-            } else {
-                self.topics.push(topic);
+            if topic.is_tiered {
+                self.give_up_aborted_transactions(source, &mut topic)
+                    .await?;
             }
+            self.topics.push(topic);
         }
         self.ends.extend(ends);
         Ok(())
@@ -251,8 +236,9 @@ impl Reversal {
                 break;
             }
             let record = |offset, it: &Fetched| fingerprint_at(&it.batches, offset);
-            let at_source = source.read_at(&probes, record).await?;
-            for (partition, at_target) in self.target.read_at(&probes, record).await? {
+            let all = IsolationLevel::ReadUncommitted;
+            let at_source = source.read_at(&probes, all, record).await?;
+            for (partition, at_target) in self.target.read_at(&probes, all, record).await? {
                 if let Some(search) = searches.get_mut(&partition) {
                     search.found(at_source[&partition], at_target);
                 }
@@ -264,16 +250,29 @@ impl Reversal {
         Ok(forks)
     }
 
-    async fn has_remote_tail(&mut self, topic: &ReversedTopic) -> Result<bool, String> {
-        let partitions = Vec::from_iter(
-            topic
-                .tails
-                .iter()
-                .map(|it| (topic.name.clone(), it.partition)),
-        );
-        let last_remote = self.target.offsets(&partitions, LATEST_TIERED).await?;
-        let mut tails = partitions.iter().zip(&topic.tails);
-        Ok(tails.any(|(partition, tail)| last_remote[partition] >= tail.offsets.start))
+    /// Lowers each fork to the start of the transactions that span it and that either side has
+    /// aborted. A remote segment stores the outcome of its transactions, so it would keep that of
+    /// the target although the marker is replaced.
+    async fn give_up_aborted_transactions(
+        &mut self,
+        source: &mut Side,
+        topic: &mut ReversedTopic,
+    ) -> Result<(), String> {
+        let tails = topic.tails.iter();
+        let tails = tails.map(|it| ((topic.name.clone(), it.partition), it.offsets.start));
+        let tails = BTreeMap::from_iter(tails);
+        let first_aborted = |_, it: &Fetched| it.aborted.iter().map(|it| it.0).min();
+        for side in [source, &mut self.target] {
+            let mut tails = tails.clone();
+            let count = side.layout.partitions_of(&topic.name).count();
+            tails.retain(|(_, index), _| (index.unsigned_abs() as usize) < count);
+            let found = side.read_at(&tails, IsolationLevel::ReadCommitted, first_aborted);
+            for ((_, index), first) in found.await? {
+                let fork = &mut topic.change.forks[index.unsigned_abs() as usize];
+                *fork = first.map_or(*fork, |it| it.clamp(0, *fork));
+            }
+        }
+        Ok(())
     }
 
     /// Closes the topics at the target, and waits until their leaders have set the tails aside.

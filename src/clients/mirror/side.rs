@@ -13,6 +13,7 @@ use barnabas_base::{TopicId, Uuid};
 use barnabas_client::consumer::IsolationLevel;
 use barnabas_client::consumer::search::Fetched;
 use barnabas_client::{ClientError, Cluster, ClusterOptions, Connection, HostAndPort, Target};
+use barnabas_os::clock;
 use barnabas_protocol::error::ErrorCode;
 use barnabas_protocol::mirror::{MirroredTopic, Source};
 use barnabas_protocol::records::copies::bytes_below;
@@ -21,6 +22,8 @@ use barnabas_protocol::records::copies::bytes_below;
 const API_TIMEOUT: Duration = Duration::from_secs(12);
 /// The most partitions whose last records one request asks for. The leader may need its disk for each.
 pub(crate) const POSITIONS_PER_REQUEST: usize = 500;
+/// The pause before a fetch is repeated that has brought none of its batches.
+const DOWNLOAD_PAUSE: Duration = Duration::from_millis(50);
 /// The limits for reading one batch of each of many partitions.
 const PROBE_LIMITS: FetchLimits = FetchLimits {
     response_bytes: 8 << 20,
@@ -194,6 +197,7 @@ impl Side {
     pub(crate) async fn read_at<T>(
         &mut self,
         offsets: &BTreeMap<Partition, i64>,
+        isolation: IsolationLevel,
         extract: impl Fn(i64, &Fetched) -> T,
     ) -> Result<BTreeMap<Partition, T>, String> {
         let mut waiting: BTreeMap<i32, Vec<(Partition, i64)>> = BTreeMap::new();
@@ -204,8 +208,9 @@ impl Side {
             of_leader.push((partition.clone(), *offset));
         }
         let mut extracts = BTreeMap::new();
+        let mut last_progress = clock::now();
         while let Some((leader, wanted)) = waiting.pop_first() {
-            let isolation = IsolationLevel::ReadUncommitted;
+            let count = extracts.len();
             let broker = Target::Broker(leader);
             let fetch = self
                 .admin
@@ -218,12 +223,23 @@ impl Side {
                     Some(Err(why)) => return Err(self.unreadable(&partition, why.code)),
                     None => return Err(self.unreadable(&partition, ErrorCode::RequestTimedOut)),
                 };
-                // Only the first partition of a request surely gets a whole batch.
-                if nth > 0 && offset < found.high_watermark && whole(&found.batches).is_empty() {
+                let readable_end = match isolation {
+                    IsolationLevel::ReadUncommitted => found.high_watermark,
+                    IsolationLevel::ReadCommitted => found.last_stable_offset,
+                };
+                // Only the first partition of a request surely gets a whole batch, and one from
+                // remote storage only once it is downloaded.
+                let is_pending = offset < readable_end && whole(&found.batches).is_empty();
+                if is_pending && (nth > 0 || clock::now() < last_progress + API_TIMEOUT) {
                     waiting.entry(leader).or_default().push((partition, offset));
                 } else {
                     extracts.insert(partition, extract(offset, &found));
                 }
+            }
+            if extracts.len() > count {
+                last_progress = clock::now();
+            } else {
+                clock::sleep(DOWNLOAD_PAUSE).await;
             }
         }
         Ok(extracts)

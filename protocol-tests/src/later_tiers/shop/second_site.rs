@@ -11,7 +11,7 @@ use super::applications::{self, FIRST_NODES};
 use super::disasters::SHORT_SESSIONS;
 use super::journal::Journal;
 use super::operator::{Operator, wait_until_close_behind};
-use super::{Opening, Shop, Site, Step, checker, declare};
+use super::{Opening, Shop, Site, Step, checker};
 use crate::machines::Machines;
 use crate::mirror;
 use crate::page::Block;
@@ -151,16 +151,7 @@ impl Sites {
         let unnamed = Vec::from_iter(unnamed.filter(|it| !losses.aborted.contains(*it)));
         assert!(unnamed.is_empty(), "{unnamed:?} are not in {named:?}");
 
-        let (status, output) = operator.try_run(west, REVERSAL);
-        if !status.success() {
-            assert_eq!(
-                output.matches("the topic orders: the source lacks").count(),
-                1,
-                "{output}"
-            );
-            west.ask("barnabas topics --delete --topic orders");
-            declare(west, "topics.yaml");
-        }
+        operator.run(west, REVERSAL);
     }
 
     /// Returns the mirror to the second site.
@@ -325,7 +316,6 @@ fn named_records(west: &Machines, plan: &str) -> BTreeSet<String> {
                 named.extend(read(west, topic, partition, first));
             }
             [name, "these", "records", ..] => topic = name,
-            _ if line.contains("the topic orders: ") => topic = "orders",
             _ => {}
         }
     }

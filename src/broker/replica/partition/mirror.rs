@@ -103,6 +103,17 @@ impl Partition {
         mirror.forks.get(&self.name.partition).copied()
     }
 
+    /// Whether a leader may continue its log after a remote segment that ends with this offset and
+    /// leader epoch. Not after one that a reversal has given up. Nor after any earlier one while a
+    /// mirror can copy its records: the log no longer shows whether it had replaced that segment.
+    pub fn may_continue_after(&self, end_offset: i64, last_epoch: LeaderEpoch) -> bool {
+        let role = self.leader_and_isr();
+        let Some((mirror, fork)) = role.mirror.as_deref().zip(self.fork(&role)) else {
+            return true;
+        };
+        last_epoch >= mirror.link.first_epoch || (end_offset <= fork && !role.is_mirrored())
+    }
+
     /// Whether the log still goes beyond its fork as it did before the link.
     pub(crate) fn has_diverged(&self, role: &LeaderAndIsr) -> bool {
         let Some((mirror, fork)) = role.mirror.as_deref().zip(self.fork(role)) else {

@@ -101,6 +101,15 @@ pub(super) enum Truncation {
 }
 
 impl Truncation {
+    /// The offset from which a log that ends at `log_end` gives up records for good, if it does.
+    pub(super) fn gives_up_from(&self, log_end: i64) -> Option<i64> {
+        match self {
+            Self::To(offset) => Some(*offset),
+            Self::BehindRemotePart(history) => Some(history.end_offset).filter(|it| *it < log_end),
+            Self::RestartAt(_) | Self::AfterMissedMarker => None,
+        }
+    }
+
     /// Records from before Kafka 0.11 have no epoch by which the leader could find a divergence, so
     /// only the committed ones are kept.
     pub(super) fn before_first_fetch(own: &FollowerPosition, high_watermark: i64) -> Option<Self> {

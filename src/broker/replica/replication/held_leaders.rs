@@ -36,7 +36,7 @@ pub(crate) struct Hold {
     epoch: AtomicI32,
     /// Whether the only reason is a rebuild of the quorum.
     is_for_rebuild: AtomicBool,
-    /// The last epoch that was held for `diverged_leaders.rs`, and not for tiered storage.
+    /// The last epoch that was held for `diverged_leaders.rs`.
     diverged_epoch: AtomicI32,
 }
 
@@ -107,10 +107,11 @@ impl Partition {
         is_held
     }
 
-    /// The current epoch, if `hold_if_diverged` has held it.
-    pub(super) fn diverged_epoch(&self) -> Option<LeaderEpoch> {
+    /// The current epoch and the fork, if `hold_if_diverged` has held that epoch.
+    pub fn held_fork(&self) -> Option<(LeaderEpoch, i64)> {
         let diverged = LeaderEpoch(self.hold.diverged_epoch.load(Ordering::SeqCst));
-        self.held_epoch().filter(|it| *it == diverged)
+        let fork = self.fork(&self.leader_and_isr());
+        self.held_epoch().filter(|it| *it == diverged).zip(fork)
     }
 
     /// Whether the log may have got nothing but transaction markers since the quorum was rebuilt,

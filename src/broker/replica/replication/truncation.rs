@@ -129,7 +129,7 @@ impl ReplicaManager {
 impl Partition {
     /// Whether the removed records may have been acknowledged. The high watermark of a follower is
     /// always a little old, and after a crash by seconds, so it cannot prove that they were not.
-    fn may_be_committed(&self, position: &FollowerPosition, truncation: &Truncation) -> bool {
+    fn may_be_committed(&self, position: &FollowerPosition, first_removed: i64) -> bool {
         let role = self.leader_and_isr();
         let is_outdated_leader = |last: LeaderEpoch| {
             position.leader_epoch.is_rebuilt_since(last)
@@ -138,8 +138,7 @@ impl Partition {
                     .last()
                     .is_some_and(|it| it.leader_epoch > last)
         };
-        position.last_epoch.is_some_and(is_outdated_leader)
-            || matches!(truncation, Truncation::To(offset) if *offset < self.high_watermark())
+        position.last_epoch.is_some_and(is_outdated_leader) || first_removed < self.high_watermark()
     }
 
     /// Copies the records that a truncation removes, if they may have been acknowledged.
@@ -148,8 +147,9 @@ impl Partition {
         position: &FollowerPosition,
         truncation: &Truncation,
     ) -> Result<(), FollowerFault> {
-        if let (&Truncation::To(offset), Some(last_epoch)) = (truncation, position.last_epoch)
-            && self.may_be_committed(position, truncation)
+        if let Some(offset) = truncation.gives_up_from(position.log_end_offset)
+            && let Some(last_epoch) = position.last_epoch
+            && self.may_be_committed(position, offset)
             && let wanted = (SavedTail {
                 offsets: offset..position.log_end_offset,
                 last_epoch,

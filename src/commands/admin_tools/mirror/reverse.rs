@@ -60,6 +60,12 @@ async fn execute(reversal: &mut Reversal) -> Result<(), String> {
                  their logs name. Read those with `barnabas dump-log`, and then delete them.",
             );
         }
+        if (reversal.topics.iter()).any(|it| it.is_tiered && !it.tails.is_empty()) {
+            print_line(
+                "What is only in remote storage stays there until it expires. The logs of the \
+                 leaders name its objects.",
+            );
+        }
     }
     result
 }
