@@ -113,6 +113,7 @@ impl ControllerState {
             let message = "Controller does not support registering ZK brokers.";
             return refuse(ErrorCode::BrokerIdNotRegistered, message.to_owned());
         }
+        self.check_serves_mirrors(request)?;
         self.check_directories(request)
     }
 

@@ -7,6 +7,7 @@
 use std::collections::BTreeSet;
 
 use barnabas_base::LeaderEpoch;
+use barnabas_metadata::announcements::MIRRORS;
 use barnabas_metadata::image::topics::{Topic, UNCLEAN_ELECTIONS_MAX};
 use barnabas_metadata::mirrors::{fork_record, link_record};
 use barnabas_metadata::record::{Record, UncleanElection};
@@ -14,7 +15,7 @@ use barnabas_protocol::error::{ErrorCode, Refusal};
 use barnabas_protocol::mirror::{Link, LinkAction, LinkChange, LinkState};
 
 use super::decision::{ControllerResult, Decision, MAX_RECORDS, too_many_records};
-use super::requests::AlterMirrors;
+use super::requests::{AlterMirrors, RegisterBroker};
 use super::state::ControllerState;
 
 const CLUSTER_ID_BYTES_MAX: usize = 255;
@@ -40,6 +41,25 @@ impl ControllerState {
             }
         }
         Decision::new(records, results)
+    }
+
+    /// Refuses a broker that would let producers write to a mirrored topic. Their records would take
+    /// the offsets of those that are still to be copied.
+    pub(super) fn check_serves_mirrors(&self, request: &RegisterBroker) -> Result<(), Refusal> {
+        if request.features.iter().any(|it| it.name == MIRRORS) {
+            return Ok(());
+        }
+        let links = self.image.mirror_links();
+        let mut closed = links.filter(|(_, link)| link.state != LinkState::Promoted);
+        let Some(topic) = closed.find_map(|(id, _)| self.image.topics.topic_by_id(id)) else {
+            return Ok(());
+        };
+        let message = format!(
+            "the broker would let producers write to the mirrored topic {}: start it with this \
+             release of Barnabas, or first promote or delete all mirrored topics",
+            topic.name
+        );
+        Err(Refusal::new(ErrorCode::UnsupportedVersion, message))
     }
 
     fn change_link(&self, change: &LinkChange, now_ms: i64) -> Result<Vec<Record>, Refusal> {

@@ -90,3 +90,16 @@ fn a_broker_of_another_release_prevents_a_link() {
         Err(UnsupportedVersion)
     );
 }
+
+#[test]
+fn a_broker_of_another_release_can_join_only_after_the_promotion() {
+    let mut cluster = cluster(true);
+    for action in [Begin, Stop] {
+        cluster.change_link(action, 1).unwrap();
+        let refusal = cluster.send(cluster.registration(2, -1)).unwrap_err();
+        assert_eq!(refusal.code, UnsupportedVersion);
+        assert!(refusal.message_or_default().contains("mirrored topic t"));
+    }
+    cluster.change_link(Promote, 1).unwrap();
+    assert!(cluster.send(cluster.registration(2, -1)).is_ok());
+}
