@@ -11,6 +11,7 @@ use futures_util::future::{join, join_all};
 use kafka_protocol::messages::FetchResponse;
 
 use crate::copies::{Copies, Key, Shared};
+use crate::problems::refused;
 use crate::progress::{Attempt, Delivery, Fetched, News, Progress};
 use crate::session::{Session, Wanted};
 use crate::side::{POSITIONS_PER_REQUEST, open};
@@ -459,7 +460,7 @@ impl Reader {
 }
 
 fn refused_by_source(shared: &Shared, progress: &mut Progress, code: ErrorCode) {
-    let why = format!("the source refuses to read it: {}", code.name());
+    let why = refused("the source refuses to read it", &code.into());
     fail(shared, progress, code, &why);
 }
 

@@ -57,7 +57,7 @@ impl Reading {
     ) -> Result<(), ClientError> {
         let (mut listed, completeness) = source.admin.list_groups_at(coordinator).await?;
         if let Err(why) = completeness {
-            self.fail(why.code.name());
+            self.fail(&refused("its list of groups is incomplete", &why));
         }
         listed.retain(|it| !it.kind.eq_ignore_ascii_case("share") && groups.contains(&it.id));
         let ids = Vec::from_iter(listed.iter().map(|it| it.id.as_str()));
@@ -71,7 +71,7 @@ impl Reading {
                     }
                     // It was deleted after it was listed.
                     Err(why) if why.code == ErrorCode::GroupIdNotFound => {}
-                    Err(why) => self.fail(&format!("{} for the group {id}", why.code.name())),
+                    Err(why) => self.fail(&refused(&format!("the group {id}"), &why)),
                 }
             }
         }
@@ -89,7 +89,7 @@ impl Reading {
                         metadata: committed.metadata,
                     });
                 }
-                Err(why) => self.fail(&format!("{} for the group {id}", why.code.name())),
+                Err(why) => self.fail(&refused(&format!("the group {id}"), &why)),
             }
         }
     }

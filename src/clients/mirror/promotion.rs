@@ -185,9 +185,8 @@ impl Promotion {
             (change, self.target.layout.partitions_of(&it.name).count())
         });
         let changes = Vec::from_iter(changes);
-        let outcomes = self.target.admin.alter_mirrors(&changes).await;
-        let outcomes = outcomes
-            .map_err(|why| format!("{}\nRepeat the command.", self.target.failure(&why)))?;
+        let outcomes = self.target.alter_links(&changes).await;
+        let outcomes = outcomes.map_err(|why| format!("{why}\nRepeat the command."))?;
         let mut problems = Problems::new();
         for (topic, outcome) in topics.into_iter().zip(outcomes) {
             match outcome {

@@ -296,9 +296,8 @@ impl Reversal {
             .iter()
             .map(|it| (it.change.clone(), it.change.forks.len()));
         let changes = Vec::from_iter(changes);
-        let outcomes = self.target.admin.alter_mirrors(&changes).await;
-        let outcomes = outcomes
-            .map_err(|why| format!("{}\nRepeat the command.", self.target.failure(&why)))?;
+        let outcomes = self.target.alter_links(&changes).await;
+        let outcomes = outcomes.map_err(|why| format!("{why}\nRepeat the command."))?;
         let mut problems = Problems::new();
         let mut linked = Vec::new();
         for (topic, outcome) in self.topics.iter().zip(outcomes) {

@@ -7,15 +7,16 @@ use bytes::Bytes;
 use kafka_protocol::messages::MetadataResponse;
 use kafka_protocol::messages::metadata_response::MetadataResponseTopic;
 
+use crate::problems::refused;
 use barnabas_admin::records::FetchLimits;
-use barnabas_admin::{Admin, Attempts, Partition};
+use barnabas_admin::{Admin, Attempts, Outcome, Partition};
 use barnabas_base::{TopicId, Uuid};
 use barnabas_client::consumer::IsolationLevel;
 use barnabas_client::consumer::search::Fetched;
 use barnabas_client::{ClientError, Cluster, ClusterOptions, Connection, HostAndPort, Target};
 use barnabas_os::clock;
 use barnabas_protocol::error::ErrorCode;
-use barnabas_protocol::mirror::{MirroredTopic, Source};
+use barnabas_protocol::mirror::{LinkChange, MirroredTopic, Source};
 use barnabas_protocol::records::copies::bytes_below;
 
 /// A call is repeated for at most this long, so that one dead broker holds up little else.
@@ -159,6 +160,26 @@ impl Side {
             .collect())
     }
 
+    /// Changes links. Each change comes with the number of partitions of its topic.
+    pub(crate) async fn alter_links(
+        &mut self,
+        changes: &[(LinkChange, usize)],
+    ) -> Result<Vec<Outcome>, String> {
+        let outcomes = self.admin.alter_mirrors(changes).await;
+        outcomes.map_err(|why| match why {
+            // A broker forwards the request, and has no better code if the controller lacks the API.
+            ClientError::Refused {
+                code: ErrorCode::UnknownServerError,
+                ..
+            } => format!(
+                "{} The controllers of {} need Barnabas 0.7.0 or later too.",
+                self.failure(&why),
+                self.name
+            ),
+            why => self.failure(&why),
+        })
+    }
+
     /// Like [`Self::links`], for a cluster of any kind. Other brokers log an unknown request as an
     /// error, so it is sent only to those that answer a field of Barnabas in ApiVersions.
     pub(crate) async fn links_if_any(
@@ -246,11 +267,14 @@ impl Side {
     }
 
     fn unreadable(&self, (topic, index): &Partition, code: ErrorCode) -> String {
-        format!(
-            "{topic}-{index} cannot be read at {}: {}",
-            self.name,
-            code.name()
-        )
+        let what = format!("{topic}-{index} cannot be read at {}", self.name);
+        if code == ErrorCode::TopicAuthorizationFailed {
+            return format!(
+                "{what}: the command needs Read on the topic ({})",
+                code.name()
+            );
+        }
+        refused(&what, &code.into())
     }
 }
 

@@ -327,11 +327,8 @@ impl TopicKeeper {
         if changes.is_empty() {
             return Ok(());
         }
-        let linked = self.target.admin.alter_mirrors(&changes).await;
-        for (name, outcome) in changed
-            .into_iter()
-            .zip(linked.map_err(|why| self.target.failure(&why))?)
-        {
+        let linked = self.target.alter_links(&changes).await?;
+        for (name, outcome) in changed.into_iter().zip(linked) {
             if let Err(why) = outcome {
                 let why = refused("the target does not take it as a copy", &why);
                 self.refused.insert(name.clone(), why);

@@ -127,6 +127,9 @@ async fn promote_with_loss(args: &PromoteArgs, promotion: &mut Promotion) -> Res
     print_line(
         "A transaction may be whole in one partition and absent in another, which no log shows.",
     );
+    print_line(
+        "Schemas and ACLs of the last seconds may be missing, and share groups are never copied.",
+    );
     if args.execute {
         promotion.execute().await?;
     }
