@@ -65,6 +65,8 @@ pub(crate) struct Progress {
     missed: i64,
     missed_until: i64,
     is_stopped: bool,
+    /// Whether the copy had a record to compare when it was last located.
+    has_last_record: bool,
     problem: String,
 }
 
@@ -133,6 +135,7 @@ impl Default for Progress {
             missed: 0,
             missed_until: 0,
             is_stopped: false,
+            has_last_record: false,
             problem: String::new(),
         }
     }
@@ -231,7 +234,8 @@ impl Progress {
         let last = position.last_record;
         self.next = position.log_end;
         self.source_start = 0;
-        if last.offset >= 0 {
+        self.has_last_record = last.offset >= 0;
+        if self.has_last_record {
             self.last_timestamp = Some(last.timestamp).filter(|it| *it >= 0);
             self.stage = Stage::Verifying(last);
         } else {
@@ -269,6 +273,10 @@ impl Progress {
                 None => {}
             }
             self.stage = Stage::Copying;
+        }
+        // No record of the copy can differ, and the source has the offset at which it ends.
+        if !self.has_last_record {
+            self.is_stopped = false;
         }
         if self.is_stopped {
             self.pause(RECHECK_MS, now_ms);
@@ -353,7 +361,7 @@ impl Progress {
         }
     }
 
-    /// Stops the partition until the source shows the last record of the copy again.
+    /// Stops the partition until the source shows the last record of the copy again, if it has one.
     pub(crate) fn stop(&mut self, why: String, now_ms: i64) -> News {
         self.is_stopped = true;
         self.problem.clone_from(&why);

@@ -120,6 +120,18 @@ fn a_source_that_ends_before_the_copy_stops_the_partition() {
 }
 
 #[test]
+fn a_stopped_copy_without_records_goes_on_once_the_source_reaches_its_end() {
+    let mut progress = resumed();
+    progress.out_of_range();
+    assert!(progress.found_source_start(0, NOW).is_some());
+    progress.delivered(0, &at(12));
+    assert_eq!(progress.usable_end(), None);
+    let delivery = fetch(&mut progress, &[batch(12, "b")], 14).unwrap();
+    assert_eq!(delivery.map(|it| it.end), Some(14));
+    assert!(!progress.report(0).unwrap().is_stopped);
+}
+
+#[test]
 fn a_gap_is_counted_once_and_the_start_travels_with_the_first_batch() {
     let mut progress = resumed();
     progress.out_of_range();
