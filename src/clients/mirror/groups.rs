@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::copies::{Copies, Shared};
+use crate::copies::{Copies, Shared, TopicCopy};
 use crate::problems::refused;
 use crate::settings::Selection;
 use crate::side::Side;
@@ -194,6 +194,8 @@ pub(crate) struct GroupKeeper {
 struct Transfer {
     original: Vec<GroupOffset>,
     copy: GroupOffsets,
+    /// Whether the copy has all records that the source had when the group's goal was set.
+    has_records_of_goal: bool,
 }
 
 impl GroupKeeper {
@@ -224,8 +226,15 @@ impl GroupKeeper {
         let reading = read_offsets(&mut self.source, &shared.settings.groups, &is_copied).await;
         let mut transfers = BTreeMap::new();
         for ((group, topic), original) in reading.offsets {
-            if let Some(copy) = within_copy(&shared.copies.lock(), &group, ids[&topic], &original) {
-                transfers.insert((group, copy.topic), Transfer { original, copy });
+            let key = (group, ids[&topic]);
+            if let Some(topic) = shared.copies.lock().topics.get(&key.1) {
+                let goal = self.goals.get(&key);
+                let transfer = Transfer {
+                    copy: within_copy(topic, &key, &original),
+                    has_records_of_goal: goal.is_some_and(|it| has_records_of(topic, it)),
+                    original,
+                };
+                transfers.insert(key, transfer);
             }
         }
         let is_new = |(key, it): &(_, &Transfer)| {
@@ -292,7 +301,11 @@ impl GroupKeeper {
                 .goals
                 .entry(key)
                 .or_insert_with(|| (transfer.original.clone(), read_ms));
-            if records_behind(&goal.0, written) == 0 {
+            if transfer.has_records_of_goal && goal.0 == transfer.original {
+                // The group is beyond the end of the source, so there is nothing to wait for.
+                state.records_behind = 0;
+                state.complete_at_ms = Some(read_ms);
+            } else if transfer.has_records_of_goal || records_behind(&goal.0, written) == 0 {
                 state.complete_at_ms = Some(goal.1);
                 *goal = (transfer.original, read_ms);
             }
@@ -309,12 +322,10 @@ fn ids_by_name(copies: &Copies) -> BTreeMap<String, TopicId> {
 /// The offsets of a group, lowered to the end of the copy. After a disaster, a group beyond that end
 /// would skip the next records that the target gets.
 fn within_copy(
-    copies: &Copies,
-    group: &str,
-    id: TopicId,
+    topic: &TopicCopy,
+    (group, id): &(String, TopicId),
     original: &[GroupOffset],
-) -> Option<GroupOffsets> {
-    let topic = copies.topics.get(&id)?;
+) -> GroupOffsets {
     let partitions = original.iter().filter_map(|it| {
         let end = topic
             .partitions
@@ -331,13 +342,21 @@ fn within_copy(
             }
         })
     });
-    Some(GroupOffsets {
-        group: group.to_owned(),
-        topic: id,
+    GroupOffsets {
+        group: group.clone(),
+        topic: *id,
         generation: topic.generation,
         state: LinkState::Copying,
         partitions: partitions.collect(),
         validate_only: false,
+    }
+}
+
+fn has_records_of(topic: &TopicCopy, (offsets, time_ms): &(Vec<GroupOffset>, i64)) -> bool {
+    offsets.iter().all(|it| {
+        let index = usize::try_from(it.partition).ok();
+        let progress = index.and_then(|it| topic.partitions.get(it));
+        progress.is_some_and(|it| it.usable_end().is_some() && it.is_complete_at(*time_ms))
     })
 }
 

@@ -387,6 +387,11 @@ impl Progress {
         (self.stage == Stage::Copying && !self.is_stopped).then_some(self.copied_end)
     }
 
+    /// Whether the copy has everything that the source had at this time.
+    pub(crate) fn is_complete_at(&self, time_ms: i64) -> bool {
+        self.complete_at_ms.is_some_and(|it| it > time_ms)
+    }
+
     /// How long ago the source had no more than the target has now.
     pub(crate) fn delay_ms(&self, now_ms: i64) -> Option<i64> {
         let time_ms = self.complete_at_ms.or(self.last_timestamp)?;

@@ -188,6 +188,13 @@ fn offsets_of_groups_follow_the_source_as_far_as_the_records_do() {
     commit(&mut source, "later", "t", 1);
     wait_for_commit(&mut target, "later", "t", 1);
     assert_eq!(stable_offset(&mut target, "g", "t"), Some(6));
+
+    commit(&mut source, "beyond", "t", 500);
+    wait_for_commit(&mut target, "beyond", "t", 9);
+    pair.sites.wait_for_status("t", |it| {
+        let mut groups = it["groups"].as_array().into_iter().flatten();
+        groups.any(|it| it["group"] == "beyond" && it["records_behind"] == 0)
+    });
 }
 
 #[test]
