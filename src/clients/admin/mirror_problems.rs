@@ -7,6 +7,11 @@ use barnabas_protocol::mirror::{LinkState, MirroredTopic};
 /// The partitions of one topic whose problems are named.
 const NAMED_PARTITIONS_MAX: usize = 10;
 
+/// The sentence about a topic that has no copy.
+pub fn refusal((name, why): (&str, &str)) -> String {
+    printable(&format!("{name} is not copied: {why}."))
+}
+
 /// One sentence for each thing that is wrong with a topic.
 pub fn problems_of(topic: &MirroredTopic) -> Vec<String> {
     let name = &topic.name;

@@ -7,11 +7,12 @@ use std::time::Instant;
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 
+use crate::problems::Problems;
 use crate::progress::{Attempt, Progress};
 use crate::settings::Settings;
 use barnabas_base::TopicId;
 use barnabas_client::HostAndPort;
-use barnabas_protocol::mirror::{GroupReport, Report};
+use barnabas_protocol::mirror::{GroupReport, RefusedTopic, Report};
 
 /// A partition by the id of its topic at the target, and its index.
 pub(crate) type Key = (TopicId, i32);
@@ -33,6 +34,10 @@ pub(crate) struct Copies {
     pub(crate) target_brokers: BTreeMap<i32, HostAndPort>,
     /// Why the last look at the two clusters has failed.
     pub(crate) outage: Option<String>,
+    /// Why chosen topics have no copy.
+    pub(crate) refused: Problems,
+    /// What is wrong with things that are copied beside the topics, by their kind.
+    pub(crate) other_problems: BTreeMap<&'static str, String>,
     /// When the bytes that were read so far are paid for, if there is a limit.
     pub(crate) paid_at: Option<Instant>,
 }
@@ -73,13 +78,20 @@ impl Copies {
 
     pub(crate) fn reports(&self, now_ms: i64) -> Vec<Report> {
         let topics = self.topics.iter();
-        let reports = topics.map(|(id, it)| it.report(*id, self.outage.as_ref(), now_ms));
-        reports.collect()
+        let mut reports = Vec::from_iter(topics.map(|(id, it)| it.report(*id, self, now_ms)));
+        if let Some(first) = reports.first_mut() {
+            let refused = self.refused.iter().take(Report::REFUSED_MAX);
+            first.refused = Vec::from_iter(refused.map(|(name, problem)| RefusedTopic {
+                name: name.clone(),
+                problem: problem.clone(),
+            }));
+        }
+        reports
     }
 }
 
 impl TopicCopy {
-    fn report(&self, topic: TopicId, outage: Option<&String>, now_ms: i64) -> Report {
+    fn report(&self, topic: TopicId, all: &Copies, now_ms: i64) -> Report {
         let delays = self.partitions.iter().map(|it| it.delay_ms(now_ms));
         let delay_ms = delays
             .collect::<Option<Vec<_>>>()
@@ -108,13 +120,17 @@ impl TopicCopy {
         let mut groups = Vec::from_iter(groups);
         groups.sort_by_key(|it| (it.problem.is_empty(), -it.records));
         groups.truncate(Report::GROUPS_MAX);
-        let problem = self.stop.as_ref().or(outage).or(self.mismatch.as_ref());
+        let problems = [&self.stop, &all.outage, &self.mismatch]
+            .into_iter()
+            .flatten();
+        let problem = problems.chain(all.other_problems.values()).next();
         Report {
             topic,
             delay_ms: delay_ms.unwrap_or(-1),
             partitions,
             groups,
             problem: problem.cloned().unwrap_or_default(),
+            refused: Vec::new(),
         }
     }
 }

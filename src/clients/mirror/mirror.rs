@@ -125,17 +125,8 @@ impl Mirror {
         Ok(())
     }
 
-    /// Returns the names of the topics that are being copied at the time of each call.
-    pub fn copied_topics(&self) -> impl Fn() -> BTreeSet<String> + use<> {
-        let shared = self.shared.clone();
-        move || {
-            let copies = shared.copies.lock();
-            copies
-                .topics
-                .values()
-                .map(|it| it.name.to_string())
-                .collect()
-        }
+    pub fn handle(&self) -> MirrorHandle {
+        MirrorHandle(self.shared.clone())
     }
 
     /// Copies until the future is dropped, which is safe at any time.
@@ -152,6 +143,27 @@ impl Mirror {
                 never = for_each_broker(&shared, targets, report_to) => never,
             }
         })
+    }
+}
+
+/// The view of a running mirror for the parts that copy other things than topics and groups.
+pub struct MirrorHandle(Arc<Shared>);
+
+impl MirrorHandle {
+    /// The names of the topics that are being copied.
+    pub fn copied_topics(&self) -> BTreeSet<String> {
+        let copies = self.0.copies.lock();
+        let topics = copies.topics.values();
+        topics.map(|it| it.name.to_string()).collect()
+    }
+
+    /// Sets or clears the problem with one kind of things, which all topics then report.
+    pub fn report(&self, kind: &'static str, problem: Option<String>) {
+        let problems = &mut self.0.copies.lock().other_problems;
+        match problem {
+            Some(problem) => problems.insert(kind, problem),
+            None => problems.remove(kind),
+        };
     }
 }
 

@@ -232,7 +232,9 @@ impl TopicKeeper {
             problems.extend(problem.map(|why| (topic.name.clone(), why)));
         }
         let linked = BTreeSet::from_iter(self.linked(shared).map(|it| it.name.clone()));
-        self.refused.retain(|name, _| !linked.contains(name));
+        let at_source = &self.source.layout.topics;
+        self.refused
+            .retain(|name, _| !linked.contains(name) && at_source.contains_key(name));
         problems.extend(self.refused.clone());
         Ok(problems)
     }
@@ -438,6 +440,9 @@ impl TopicKeeper {
         copies
             .target_brokers
             .clone_from(&self.target.layout.brokers);
+        if problems.is_some() {
+            copies.refused.clone_from(&self.refused);
+        }
         let mut current = BTreeSet::new();
         for topic in self.linked(shared) {
             let stop = self.stop_of(topic);

@@ -4,6 +4,8 @@
 //! Each request is one of these messages in a private API. Its response is a list with one result
 //! for each item of the request, in the same order.
 
+use std::collections::BTreeMap;
+
 use bytes::Bytes;
 
 use crate::codec::{self, Field, Limits, Malformed, Reader, Writer, message};
@@ -165,6 +167,13 @@ message! {
         groups: Vec<GroupReport>,
         // Why the topic as a whole is not copied as it should be; empty if nothing is wrong.
         problem: String,
+        // The chosen topics that have no copy, and so no report. The first report carries them.
+        refused: Vec<RefusedTopic>,
+    }
+
+    pub struct RefusedTopic {
+        name: String,
+        problem: String,
     }
 
     pub struct PartitionReport {
@@ -239,6 +248,14 @@ impl MirroredTopic {
     }
 }
 
+/// The topics that mirrors have chosen and cannot copy, each with the reason.
+pub fn refused_topics<'a>(
+    topics: impl IntoIterator<Item = &'a MirroredTopic>,
+) -> BTreeMap<&'a str, &'a str> {
+    let refused = topics.into_iter().flat_map(|it| &it.report.refused);
+    refused.map(|it| (&*it.name, &*it.problem)).collect()
+}
+
 impl Condition {
     pub fn name(self) -> &'static str {
         match self {
@@ -281,6 +298,8 @@ impl From<Result<(), Refusal>> for Verdict {
 impl Report {
     /// The most groups in a report.
     pub const GROUPS_MAX: usize = 200;
+    /// The most refused topics in a report.
+    pub const REFUSED_MAX: usize = 20;
 
     /// The offsets that the source has and the copy lacks.
     pub fn records_behind(&self) -> i64 {

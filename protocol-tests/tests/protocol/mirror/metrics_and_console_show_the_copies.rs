@@ -5,6 +5,7 @@ use protocol_tests::console::{column, rows};
 use protocol_tests::metrics::MetricsEndpoint;
 use protocol_tests::mirror::{Sites, stop};
 use protocol_tests::topics::delete_topic;
+use protocol_tests::wait::wait_until;
 use protocol_tests::wire::Connection;
 use protocol_tests::{Broker, skip_unless_barnabas};
 use serde_json::json;
@@ -60,6 +61,20 @@ fn metrics_show_copies_in_trouble_first_and_no_promoted_ones() {
 }
 
 #[test]
+fn a_refused_topic_is_down_as_long_as_the_source_has_it() {
+    skip_unless_barnabas!();
+    let (source, mut client) = start_source();
+    let (target, endpoint) = MetricsEndpoint::start(SMALL);
+    let sites = Sites::new(&source.bootstrap(), &target.bootstrap());
+    let _mirror = sites.start("--topics .*");
+    Connection::open(&target).create_topic("wide", 2);
+    client.create_topic("wide", 1);
+    endpoint.wait_for(&of_topic("up", "wide"), 0.0);
+    delete_topic(&mut client, "wide");
+    endpoint.wait_for(&of_topic("up", "wide"), None);
+}
+
+#[test]
 fn one_broker_has_the_metrics_and_the_next_one_takes_over() {
     skip_unless_barnabas!();
     let (source, _) = start_source();
@@ -90,8 +105,15 @@ fn the_console_shows_a_user_the_copies_and_groups_that_it_may_describe() {
     let (target, mut client, console) = start_with_ann();
     let console = console.log_in(ann());
     let sites = Sites::new(&source.bootstrap(), &target.bootstrap());
-    let mirror = sites.start("--topics a,b");
+    let mirror = sites.start("--topics a,b,refused");
     wait_for_commit(&mut client, "hidden", "a", 1);
+    client.create_topic("refused", 2);
+    of_source.create_topic("refused", 1);
+    wait_until("the refusal is reported", || {
+        sites
+            .expect("status", 0, &[])
+            .contains("refused is not copied")
+    });
     assert_eq!(console.call("session", json!({}))["hasMirrors"], false);
 
     grant_ann(

@@ -176,6 +176,26 @@ fn another_schema_under_an_id_a_wrong_address_and_a_missing_right_are_named() {
 }
 
 #[test]
+fn the_status_shows_that_schemas_are_no_longer_copied() {
+    skip_unless_barnabas!();
+    let (pair, old, new) = start(&[AUTHORIZER, ALLOW_EVERYONE]);
+    let _mirror = pair
+        .sites
+        .start(&format!("--topics t {}", flags(&old.url(), &new)));
+    pair.sites
+        .wait_for_status("t", |it| it["state"] == "copying");
+    acls::create(&mut pair.connect().1, [acl("Allow Read Topic _schemas")]);
+    register(&old, "t-value", 1);
+    let status = pair
+        .sites
+        .wait_for_status("t", |it| it["state"] == "waiting");
+    assert!(
+        status["problem"].to_string().contains("not all schemas"),
+        "{status}"
+    );
+}
+
+#[test]
 fn a_registry_without_a_list_of_schemas_is_copied_and_gets_few_requests() {
     skip_unless_barnabas!();
     let (pair, old, new) = start(&[]);

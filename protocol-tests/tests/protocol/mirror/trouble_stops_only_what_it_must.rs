@@ -169,6 +169,12 @@ fn mistakes_are_named_at_the_start_and_change_nothing() {
     assert_copied(&mut source, &mut target, "empty");
     assert_copied(&mut source, &mut target, "new");
     assert_eq!(target.produce("taken", -1, &[b"own"]), 1);
+    wait_until("the status names the refused topic", || {
+        let status = pair.sites.expect("status --topics taken", 0, &[]);
+        status.contains("taken is not copied: the target has a topic")
+    });
+    pair.sites
+        .expect("promote --all --allow-loss", 0, &["taken is not copied"]);
 }
 
 #[test]

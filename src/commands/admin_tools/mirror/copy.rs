@@ -63,7 +63,7 @@ pub(super) async fn run(args: &CopyArgs) -> Result<String, String> {
         let extras = Box::pin(extras).await?;
         let mirror = Mirror::start(settings).await?;
         info!("mirroring from {source} to {target}");
-        let extras = Box::pin(extras.run(mirror.copied_topics(), args.interval));
+        let extras = Box::pin(extras.run(mirror.handle(), args.interval));
         tokio::select! {
             biased;
             never = extras => match never {},

@@ -14,7 +14,7 @@ use super::registry::Registry;
 use super::schemas::SchemaCopier;
 use super::scope::{Scope, ScopeReader};
 use barnabas_base::logging::warn;
-use barnabas_mirror::Selection;
+use barnabas_mirror::{MirrorHandle, Selection};
 use barnabas_os::clock;
 
 const LOGGER: &str = "barnabas::mirror";
@@ -82,24 +82,20 @@ impl ExtraArgs {
 
 impl Extras {
     /// Copies until the future is dropped, which is safe at any time.
-    pub(super) async fn run(
-        self,
-        copied_topics: impl Fn() -> BTreeSet<String>,
-        interval: Duration,
-    ) -> Infallible {
+    pub(super) async fn run(self, mirror: MirrorHandle, interval: Duration) -> Infallible {
         let acls = async {
             let Some((mut copier, scopes)) = self.acls else {
                 return pending().await;
             };
             let round = async |scope: &Scope| copier.copy(scope).await;
-            repeat("ACLs", scopes, &copied_topics, interval, round).await
+            repeat("ACLs", scopes, &mirror, interval, round).await
         };
         let schemas = async {
             let Some((mut copier, scopes)) = self.schemas else {
                 return pending().await;
             };
             let round = async |scope: &Scope| copier.copy_changes(scope, interval).await;
-            repeat("schemas", scopes, &copied_topics, interval, round).await
+            repeat("schemas", scopes, &mirror, interval, round).await
         };
         tokio::select! {
             biased;
@@ -121,22 +117,25 @@ impl Extras {
 }
 
 async fn repeat(
-    what: &str,
+    what: &'static str,
     mut scopes: ScopeReader,
-    copied_topics: &impl Fn() -> BTreeSet<String>,
+    mirror: &MirrorHandle,
     interval: Duration,
     mut round: impl AsyncFnMut(&Scope) -> Result<(), String>,
 ) -> Infallible {
     loop {
         let started = clock::now();
-        let result = match scopes.read(copied_topics()).await {
+        let result = match scopes.read(mirror.copied_topics()).await {
             Ok(scope) if scope.is_move_over() => Ok(()),
             Ok(scope) => round(&scope).await,
             Err(why) => Err(why),
         };
-        for line in result.err().iter().flat_map(|it| it.lines()) {
-            warn!("not all {what} are copied: {line}");
+        let lines = result.as_ref().err().into_iter().flat_map(|it| it.lines());
+        let problems = Vec::from_iter(lines.map(|it| format!("not all {what} are copied: {it}")));
+        for problem in &problems {
+            warn!("{problem}");
         }
+        mirror.report(what, problems.into_iter().next());
         let sparing = (clock::now() - started) * PAUSE_FACTOR;
         clock::sleep(interval.max(sparing.min(ADDED_PAUSE_MAX))).await;
     }

@@ -8,10 +8,12 @@ use super::arguments::{GroupArgs, SourceArgs, TargetArgs, TopicArgs};
 use super::extras::ExtraArgs;
 use super::status::{count, delay};
 use crate::values;
+use barnabas_admin::mirror_problems::refusal;
 use barnabas_base::text::printable;
 use barnabas_base::units::counted;
 use barnabas_mirror::{PlannedMove, Promotion, TopicState};
 use barnabas_os::clock;
+use barnabas_protocol::mirror::refused_topics;
 use barnabas_tool_support::output::print_line;
 use barnabas_tool_support::time::format_datetime;
 
@@ -121,8 +123,12 @@ async fn promote_as_planned(args: &PromoteArgs, promotion: &mut Promotion) -> Re
 
 async fn promote_with_loss(args: &PromoteArgs, promotion: &mut Promotion) -> Result<(), String> {
     let now_ms = clock::wall_ms();
-    for state in promotion.states().await? {
-        print_line(losses(&state, now_ms).join("\n  "));
+    let states = promotion.states().await?;
+    for state in &states {
+        print_line(losses(state, now_ms).join("\n  "));
+    }
+    for topic in refused_topics(states.iter().map(|it| &it.topic)) {
+        print_line(refusal(topic));
     }
     print_line(
         "A transaction may be whole in one partition and absent in another, which no log shows.",

@@ -1,15 +1,19 @@
 //! `barnabas mirror status`: how far the mirrored topics and their groups are behind.
 
+use std::collections::BTreeMap;
+
 use clap::Args;
 use serde_json::{Value, json};
 
 use super::arguments::TargetArgs;
 use crate::json_output::{non_empty, non_negative};
-use barnabas_admin::mirror_problems::problems_of;
+use barnabas_admin::mirror_problems::{problems_of, refusal};
 use barnabas_base::text::printable;
 use barnabas_base::units;
 use barnabas_mirror::{Selection, mirrored_topics};
-use barnabas_protocol::mirror::{Condition, GroupReport, MirroredTopic, PartitionReport};
+use barnabas_protocol::mirror::{
+    Condition, GroupReport, MirroredTopic, PartitionReport, refused_topics,
+};
 use barnabas_tool_support::columns::Align::{Left, Right};
 use barnabas_tool_support::columns::aligned;
 
@@ -32,21 +36,27 @@ pub(super) struct StatusArgs {
 
 pub(super) async fn run(args: &StatusArgs) -> Result<String, String> {
     let chosen = Selection::new(&args.topics, &[])?;
-    let mut topics = mirrored_topics(&args.target.options()?).await?;
-    topics.retain(|it| chosen.contains(&it.name));
+    let all = mirrored_topics(&args.target.options()?).await?;
+    let topics = Vec::from_iter(all.iter().filter(|it| chosen.contains(&it.name)));
+    let mut refused = refused_topics(&all);
+    refused.retain(|name, _| chosen.contains(name));
+    let is_empty = topics.is_empty() && refused.is_empty();
     Ok(if args.json {
-        let topics = Vec::from_iter(topics.iter().map(topic_json));
-        format!("{:#}\n", json!({ "topics": topics }))
-    } else if topics.is_empty() && !args.topics.is_empty() {
+        let topics = Vec::from_iter(topics.into_iter().map(topic_json));
+        format!(
+            "{:#}\n",
+            json!({ "topics": topics, "refused_topics": refused })
+        )
+    } else if is_empty && !args.topics.is_empty() {
         "No mirrored topic matches.\n".to_owned()
-    } else if topics.is_empty() {
+    } else if is_empty {
         "No topic is mirrored.\n".to_owned()
     } else {
-        text(&topics)
+        text(&topics, refused)
     })
 }
 
-fn text(topics: &[MirroredTopic]) -> String {
+fn text(topics: &[&MirroredTopic], refused: BTreeMap<&str, &str>) -> String {
     let header = |names: &[&str]| vec![Vec::from_iter(names.iter().map(|it| (*it).to_owned()))];
     let mut topic_rows = header(&[
         "TOPIC",
@@ -56,7 +66,7 @@ fn text(topics: &[MirroredTopic]) -> String {
         "SOURCE CLUSTER",
     ]);
     let mut group_rows = header(&["GROUP", "TOPIC", "RECORDS BEHIND", "DELAY", ""]);
-    let mut problems = Vec::new();
+    let mut problems = Vec::from_iter(refused.into_iter().map(refusal));
     for topic in topics {
         let report = &topic.report;
         let records = (topic.report_age_ms >= 0).then(|| report.records_behind());

@@ -95,6 +95,8 @@ pub(crate) async fn describe(
     for topic in &mut topics {
         let groups = &mut topic.report.groups;
         groups.retain(|it| ctx.visible(Resource::Group(&it.group)));
+        let refused = &mut topic.report.refused;
+        refused.retain(|it| ctx.visible(Resource::Topic(&it.name)));
     }
     Ok(reply(&topics))
 }

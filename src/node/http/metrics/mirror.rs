@@ -12,7 +12,7 @@ use super::table::Metric;
 use barnabas_api_common::state::mirror_reports::MirrorReports;
 use barnabas_base::NodeId;
 use barnabas_metadata::image::MetadataImage;
-use barnabas_protocol::mirror::{Condition, LinkState, MirroredTopic};
+use barnabas_protocol::mirror::{Condition, LinkState, MirroredTopic, refused_topics};
 
 pub(super) fn collect(
     out: &mut Exposition,
@@ -36,6 +36,7 @@ pub(super) fn collect(
     for topic in chosen {
         collect_topic(out, topic);
     }
+    collect_refused(out, &topics, caps);
     collect_groups(out, &topics, caps);
 }
 
@@ -53,6 +54,17 @@ fn collect_topic(out: &mut Exposition, topic: &MirroredTopic) {
         ]);
     }
     out.add_all(&[&topic.name.as_str().into()], &samples);
+}
+
+fn collect_refused(out: &mut Exposition, topics: &[MirroredTopic], caps: Caps) {
+    let mut refused = refused_topics(topics);
+    // A topic that one mirror refuses may be the copy of another, and have its series already.
+    for topic in topics {
+        refused.remove(topic.name.as_str());
+    }
+    for name in refused.into_keys().take(caps.topics) {
+        out.add_all(&[&name.into()], &[(Metric::MirrorUp, false.value())]);
+    }
 }
 
 fn collect_groups(out: &mut Exposition, topics: &[MirroredTopic], caps: Caps) {

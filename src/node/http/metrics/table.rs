@@ -399,7 +399,7 @@ metrics! {
         BackupAge: Gauge "barnabas_backup_age_seconds";
     }
     "Mirror" {
-        /// 1 if a mirror has reported on the topic in the last 10 s, and no promotion is unfinished.
+        /// 0 if no mirror has reported for 10 s, a promotion is unfinished, or the topic is refused.
         MirrorUp: Gauge "barnabas_mirror_up" [topic];
         /// The copy has everything that its source had so long ago; `+Inf` if that is unknown.
         MirrorDelay: Gauge "barnabas_mirror_delay_seconds" [topic];

@@ -5,9 +5,9 @@ use serde_json::{Value, json};
 use crate::context::Context;
 use crate::failure::Answer;
 use crate::values::Nothing;
-use barnabas_admin::mirror_problems::problems_of;
+use barnabas_admin::mirror_problems::{problems_of, refusal};
 use barnabas_client::Target;
-use barnabas_protocol::mirror::{GroupReport, MirroredTopic};
+use barnabas_protocol::mirror::{GroupReport, MirroredTopic, refused_topics};
 
 /// The broker leaves out the topics and groups that the user may not describe.
 pub(super) async fn describe(ctx: &Context, _: Nothing) -> Answer {
@@ -16,10 +16,12 @@ pub(super) async fn describe(ctx: &Context, _: Nothing) -> Answer {
     for topic in &topics {
         groups.extend(topic.report.groups.iter().map(|it| group_row(topic, it)));
     }
+    let refusals = refused_topics(&topics).into_iter().map(refusal);
+    let problems = refusals.chain(topics.iter().flat_map(problems_of));
     Ok(json!({
         "topics": Value::from_iter(topics.iter().map(topic_row)),
         "groups": groups,
-        "problems": Value::from_iter(topics.iter().flat_map(problems_of)),
+        "problems": Value::from_iter(problems),
     }))
 }
 

@@ -72,7 +72,13 @@ fn bounded(mut report: Report, partitions: usize) -> Report {
     report.partitions.shrink_to_fit();
     report.groups.truncate(Report::GROUPS_MAX);
     report.groups.shrink_to_fit();
+    report.refused.truncate(Report::REFUSED_MAX);
+    report.refused.shrink_to_fit();
     cut(&mut report.problem);
+    for topic in &mut report.refused {
+        cut(&mut topic.name);
+        cut(&mut topic.problem);
+    }
     for partition in &mut report.partitions {
         cut(&mut partition.problem);
     }
