@@ -122,6 +122,28 @@ mod tests {
     use barnabas_base::Uuid;
 
     #[test]
+    fn the_stored_form_of_a_link_stays_readable() {
+        let stored = "promoted 2 3 4 5 6 AQEBAQEBAQEBAQEBAQEBAQ the source";
+        let link = Link {
+            source: Source {
+                cluster_id: "the source".to_owned(),
+                topic_id: TopicId(Uuid([1; 16])),
+            },
+            state: LinkState::Promoted,
+            generation: 2,
+            began_ms: 3,
+            first_epoch: LeaderEpoch(4),
+            first_partitions: 5,
+            stop_epoch: LeaderEpoch(6),
+        };
+        let name = "barnabas.mirror.AgICAgICAgICAgICAgICAg".to_owned();
+        let stored = record(name, Some(stored.to_owned()));
+        let topic = TopicId(Uuid([2; 16]));
+        assert_eq!(link_record(topic, &link), stored.clone().into());
+        assert_eq!(link_in(&stored), Some((topic, link)));
+    }
+
+    #[test]
     fn a_link_and_its_forks_last_as_long_as_their_topic() {
         let link = Link {
             source: Source {
