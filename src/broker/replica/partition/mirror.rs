@@ -3,11 +3,11 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
 
 use super::Partition;
+use super::copy_times::CopyTimes;
 use super::isr::LeaderAndIsr;
 use crate::fault::PartitionFault;
 use crate::traffic::Traffic;
@@ -43,8 +43,9 @@ pub enum MirrorFault {
     #[error("a batch overlaps the end of the copy at offset {0}")]
     Overlap(i64),
     #[error(
-        "the mirror was away for longer than delete.retention.ms, and the source may have compacted \
-         away the end of a transaction, so aborted records could become visible"
+        "a transaction has been open in the copy for longer than delete.retention.ms, so the source \
+         may have compacted its end away, and aborted records could become visible. Raise that \
+         option at the source, and delete the copy"
     )]
     MissedMarker,
     #[error(transparent)]
@@ -245,19 +246,20 @@ impl Partition {
 
     /// Whether these batches may lack the marker of an open transaction, which would then end with the
     /// outcome of a later one. The source keeps a marker for `delete.retention.ms` after it has
-    /// removed the records. So only a transaction that was copied before such a pause is at risk.
+    /// removed the records. So only a transaction that was copied at least so long ago is at risk.
     fn may_lack_marker(&self, log: &Log, batches: &[u8]) -> bool {
         let config = log.config();
-        if !config.compact || self.reader().first_open_txn_offset().is_none() {
+        if !config.compact {
             return false;
         }
         let end = log.log_end_offset();
-        let expired_ms = clock::wall_ms().saturating_sub(config.delete_retention_ms);
-        if log.last_write_ms().is_some_and(|it| it <= expired_ms) {
-            self.mirror_resumption.store(end, Ordering::Relaxed);
-        }
-        let resumption = self.mirror_resumption.load(Ordering::Relaxed).min(end);
-        let suspects = self.suspects(end, resumption, batches);
+        let now_ms = clock::wall_ms();
+        let recent_from = self
+            .copy_times
+            .lock()
+            .get_or_insert_with(|| CopyTimes::since(log.last_write_ms().unwrap_or(now_ms)).into())
+            .note_append(end, now_ms, config.delete_retention_ms);
+        let suspects = self.suspects(end, recent_from, batches);
         suspects.is_some_and(|it| it.are_among(&log.active_producers()))
     }
 

@@ -27,6 +27,7 @@
 //! - `tiering`: the changes that tiered storage makes to the log.
 //! - `backup`: what the backup and a restore need.
 //! - `mirror`: takes the batches of another cluster, and refuses producers.
+//! - `copy_times`: when those batches were copied.
 //! - `compaction_lock`: keeps compaction and truncation apart.
 //! - `replica_move`: the state of a move to another log directory.
 
@@ -34,6 +35,7 @@ mod backup;
 pub mod commit;
 mod compaction_lock;
 pub(super) mod config;
+mod copy_times;
 mod disk_access;
 pub(crate) mod durability;
 pub mod follower_progress;

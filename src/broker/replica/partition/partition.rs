@@ -14,6 +14,7 @@ use parking_lot::{Mutex, MutexGuard, RwLock};
 use tokio::sync::Notify;
 
 use super::compaction_lock::CompactionLock;
+use super::copy_times::CopyTimes;
 use super::follower_progress::FollowerFetch;
 use super::isr::LeaderAndIsr;
 use super::leadership::{Effects, Leadership, LogEnd};
@@ -113,8 +114,8 @@ pub struct Partition {
     /// Keeps a new leader from serving requests until its log has been compared with remote
     /// storage.
     pub(crate) hold: Hold,
-    /// The log end at which a mirror has last gone on after a long pause; see `mirror.rs`.
-    pub(super) mirror_resumption: AtomicI64,
+    /// Only a compacted partition into which a mirror writes has these.
+    pub(super) copy_times: Mutex<Option<Box<CopyTimes>>>,
     /// Whether this replica has been in the ISR of a leader since the start of the process.
     pub(crate) was_in_sync: AtomicBool,
     /// The current move to another log directory. This lock is taken before the lock of `log`.
@@ -196,7 +197,7 @@ impl Partition {
             transition: Mutex::default(),
             announced_epoch: AtomicI32::new(i32::MIN),
             hold: Hold::default(),
-            mirror_resumption: AtomicI64::new(0),
+            copy_times: Mutex::new(None),
             was_in_sync: AtomicBool::new(false),
             current_move: Mutex::default(),
             leadership: Mutex::new(Leadership::new(node, high_watermark)),
