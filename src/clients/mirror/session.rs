@@ -53,7 +53,13 @@ impl Session {
         let had_topic_ids = self.has_topic_ids();
         let former = std::mem::replace(&mut self.partitions, wanted);
         let former_bytes_max = std::mem::replace(&mut self.bytes_max, bytes_max);
-        if had_topic_ids != self.has_topic_ids() || former_bytes_max != bytes_max {
+        // A broker omits what it has told the session, but a new attempt needs the high watermark.
+        let has_new_attempt = former.iter().any(|(key, before)| {
+            let wanted = self.partitions.get(key);
+            wanted.is_some_and(|it| it.attempt != before.attempt)
+        });
+        if had_topic_ids != self.has_topic_ids() || former_bytes_max != bytes_max || has_new_attempt
+        {
             self.restart();
         }
         let is_full = self.epoch == 0;
@@ -151,6 +157,18 @@ mod tests {
         assert_eq!([request.session_id, request.session_epoch], [7, 1]);
         assert_eq!(named(&request), [1, 3]);
         assert_eq!(request.forgotten_topics_data[0].partitions, [2]);
+    }
+
+    #[test]
+    fn a_partition_that_begins_again_within_a_session_replaces_the_session() {
+        let mut session = Session::default();
+        let mut partitions = wanted(&[(0, 0)]);
+        session.request(partitions.clone(), 100);
+        session.responded(7);
+        for it in partitions.values_mut() {
+            it.attempt = Attempt::next();
+        }
+        assert_eq!(session.request(partitions, 100).session_epoch, 0);
     }
 
     #[test]
