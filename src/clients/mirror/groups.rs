@@ -47,6 +47,24 @@ pub(crate) async fn read_offsets(
     reading
 }
 
+/// Fails for a group that is named literally, and that the source hides. Every broker checks the
+/// right before it looks for the group.
+pub(crate) async fn check_named_groups(
+    source: &mut Side,
+    groups: &Selection,
+) -> Result<(), String> {
+    let ids = Vec::from_iter(groups.literal_names());
+    let found = source.admin.committed_offsets_at(Target::Any, &ids).await;
+    for (id, offsets) in ids.iter().zip(found.map_err(|why| source.failure(&why))?) {
+        if offsets.is_err_and(|it| it.code == ErrorCode::GroupAuthorizationFailed) {
+            return Err(format!(
+                "the group {id}: the mirror needs Describe on it at the source"
+            ));
+        }
+    }
+    Ok(())
+}
+
 impl Reading {
     async fn add_groups_of(
         &mut self,

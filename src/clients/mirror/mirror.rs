@@ -12,7 +12,7 @@ use futures_util::stream::FuturesUnordered;
 
 use crate::copier::copy_from;
 use crate::copies::{Copies, Shared};
-use crate::groups::{GroupKeeper, OffsetWriter, read_offsets};
+use crate::groups::{GroupKeeper, OffsetWriter, check_named_groups, read_offsets};
 use crate::problems::{NAMED_PROBLEMS_MAX, Problems, describe, fail_on, refused};
 use crate::reporter::report_to;
 use crate::settings::{INTERVALS_PER_REFRESH, Settings};
@@ -43,7 +43,8 @@ impl Mirror {
     /// can be copied, so that one new topic does not keep a service from restarting.
     pub fn start(settings: Settings) -> BoxFuture<'static, Result<Self, String>> {
         Box::pin(async move {
-            let source = Side::source(&settings.source).await?;
+            let mut source = Side::source(&settings.source).await?;
+            check_named_groups(&mut source, &settings.groups).await?;
             let target = Side::target(&settings.target).await?;
             let groups = GroupKeeper::new(
                 Side::source(&settings.source).await?,

@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use crate::groups::{OffsetWriter, Offsets, is_temporary, read_offsets};
+use crate::groups::{OffsetWriter, Offsets, check_named_groups, is_temporary, read_offsets};
 use crate::problems::{NAMED_PROBLEMS_MAX, Problems, fail_on, refused};
 use crate::promotion::{Promotion, ask_leaders};
 use crate::settings::Selection;
@@ -101,7 +101,13 @@ impl PlannedMove {
         &mut self,
         topics: &[MirroredTopic],
     ) -> Result<SourceState, String> {
-        let state = self.read(topics).await?;
+        check_named_groups(&mut self.source, &self.groups).await?;
+        let mut state = self.read(topics).await?;
+        if state.offsets.is_empty() {
+            let remark = "no chosen group has offsets at the source. It hides the groups that this \
+                          user may not describe";
+            state.remarks.push(remark.to_owned());
+        }
         self.check_transactions(&state).await?;
         self.check_members(&state).await?;
         clock::sleep(self.quiet_time).await;

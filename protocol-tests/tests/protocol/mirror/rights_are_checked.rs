@@ -74,9 +74,15 @@ fn each_missing_right_is_named_and_the_documented_ones_suffice() {
     sites.expect(MIRROR, 1, &["this needs WRITE on the topic"]);
     grant(&mut target, &["Allow Write Topic t"]);
 
+    grant(&mut source, &["Deny Describe Group hidden"]);
+    let hidden = ["the group hidden: the mirror needs Describe on it at the source"];
+    sites.expect(&format!("{MIRROR} --groups g,hidden"), 1, &hidden);
     let mirror = sites.start("--topics t");
     wait_for_end(&mut target, "t", 3);
     wait_for_commit(&mut target, "g", "t", 2);
+    sites.expect(&format!("promote {MIRROR} --groups hidden"), 1, &hidden);
+    let unseen = format!("promote {MIRROR} --groups hid.* --quiet-time 100ms");
+    sites.expect(&unseen, 0, &["no chosen group has offsets"]);
     sites.promote();
     stop(&mirror);
 
