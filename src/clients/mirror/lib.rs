@@ -46,7 +46,7 @@ mod settings;
 mod side;
 mod topics;
 
-pub use mirror::{Mirror, MirrorHandle};
+pub use mirror::{CopiedTopics, Mirror, MirrorHandle};
 pub use planned_move::{PlannedMove, SourceState};
 pub use problems::Problems;
 pub use promotion::{Promotion, TopicState};

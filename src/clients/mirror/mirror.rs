@@ -150,12 +150,25 @@ impl Mirror {
 /// The view of a running mirror for the parts that copy other things than topics and groups.
 pub struct MirrorHandle(Arc<Shared>);
 
+/// The names of a mirror's topics.
+#[derive(Clone, Default)]
+pub struct CopiedTopics {
+    pub copied: BTreeSet<String>,
+    /// The copies whose source was deleted.
+    pub lost: BTreeSet<String>,
+}
+
 impl MirrorHandle {
-    /// The names of the topics that are being copied.
-    pub fn copied_topics(&self) -> BTreeSet<String> {
-        let copies = self.0.copies.lock();
-        let topics = copies.topics.values();
-        topics.map(|it| it.name.to_string()).collect()
+    pub fn copied_topics(&self) -> CopiedTopics {
+        let mut topics = CopiedTopics::default();
+        for topic in self.0.copies.lock().topics.values() {
+            let names = match topic.stop {
+                Some(_) => &mut topics.lost,
+                None => &mut topics.copied,
+            };
+            names.insert(topic.name.to_string());
+        }
+        topics
     }
 
     /// Sets or clears the problem with one kind of things, which all topics then report.

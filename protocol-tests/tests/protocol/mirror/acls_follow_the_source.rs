@@ -6,6 +6,7 @@ use kafka_protocol::messages::create_acls_request::AclCreation;
 use protocol_tests::acls::{self, ALLOW_EVERYONE, AUTHORIZER, acl};
 use protocol_tests::mirror::{stop, wait_for_output};
 use protocol_tests::skip_unless_barnabas;
+use protocol_tests::topics::delete_topic;
 use protocol_tests::wait::{LIMIT, poll};
 use protocol_tests::wire::{Connection, str_bytes};
 
@@ -96,9 +97,52 @@ fn the_acls_of_what_is_copied_are_created_and_revoked_until_its_promotion() {
     stop(&mirror);
     let last = ["cat Allow Write Topic pay.eu"];
     create(&mut source, &last);
+    let dry_run = format!("promote --source-server SOURCE --quiet-time 100ms --all {chosen}");
+    pair.sites.expect(&dry_run, 0, &["the target lacks 1 ACL"]);
     pair.sites
         .expect(&format!("{promote} --all {chosen}"), 0, &["writable now"]);
     expect(&mut target, &[&lasting, &own, &later, &last]);
+}
+
+#[test]
+fn no_wide_allow_opens_what_the_source_denies() {
+    skip_unless_barnabas!();
+    let pair = Pair::start_with(AS_SUPER_USER, AS_SUPER_USER);
+    let (mut source, mut target) = pair.connect();
+    for topic in ["deleted", "promoted", "copied"] {
+        source.create_topic(topic, 1);
+    }
+    let first = [
+        "eve Allow Read Topic *",
+        "eve Deny Read Topic deleted",
+        "* Allow Read Group shop-1",
+        "eve Deny Read Group shop...",
+    ];
+    let revoked = "eve Deny Write Topic copied";
+    create(&mut source, &[&first[..], &[revoked]].concat());
+    let chosen = "--groups shop-[0-9]+ --acls";
+    let _mirror = pair
+        .sites
+        .start(&format!("--topics .* {chosen} --interval 100ms"));
+    expect(&mut target, &[&first, &[revoked]]);
+    let promote = "promote --source-server SOURCE --quiet-time 100ms";
+    pair.sites
+        .expect(&format!("{promote} --topics promoted --execute"), 0, &[]);
+
+    // The first DENY has outlasted its grace once the second one is gone.
+    acls::delete(&mut source, rule(first[1]));
+    delete_topic(&mut source, "deleted");
+    acls::delete(&mut source, rule(revoked));
+    let later = ["bob Deny Read Topic promoted", "bob Allow Read Topic *"];
+    let frozen = ["* Deny Write Topic promoted", "cat Allow Write Topic *"];
+    create(&mut source, &[later, frozen].concat());
+    expect(&mut target, &[&first, &later]);
+    let words = [
+        "Note: the ACL [ALLOW User:cat",
+        "lacks a DENY that overrides it",
+    ];
+    pair.sites
+        .expect(&format!("{promote} --topics copied {chosen}"), 0, &words);
 }
 
 #[test]

@@ -200,7 +200,7 @@ fn a_registry_without_a_list_of_schemas_is_copied_and_gets_few_requests() {
     skip_unless_barnabas!();
     let (pair, old, new) = start(&[]);
     fill(&old);
-    let (url, requests) = start_plain_registry(&old);
+    let (url, requests) = start_imitation(&old, answer_plainly);
     let mirror = pair.sites.start(&format!(
         "--topics t --interval 100ms {}",
         flags(&url, &new)
@@ -219,9 +219,66 @@ fn a_registry_without_a_list_of_schemas_is_copied_and_gets_few_requests() {
     assert!(requests.iter().all(|it| it.starts_with("GET ")));
 }
 
-/// Serves a registry without `GET /schemas`, `maxId` and the mark `deleted`, and returns its URL and
-/// the requests that it gets.
-fn start_plain_registry(registry: &Registry) -> (String, Arc<Mutex<Vec<String>>>) {
+#[test]
+fn the_habits_of_other_registries_lose_no_deleted_version_and_change_no_level() {
+    skip_unless_barnabas!();
+    let (pair, old, new) = start(&[]);
+    fill(&old);
+    stop(&pair.sites.start("--topics t"));
+    let (url, _) = start_imitation(&old, answer_with_habits);
+    let promote = format!(
+        "promote --all --source-server SOURCE --quiet-time 100ms {}",
+        flags(&url, &new)
+    );
+    let words = ["Note: the target lacks 7 versions of schemas"];
+    pair.sites.expect(&promote, 0, &words);
+    pair.sites.expect(&format!("{promote} --execute"), 0, &[]);
+    for path in [
+        ALL_SCHEMAS,
+        "/config/t-value",
+        "/config/json?defaultToGlobal=true",
+    ] {
+        assert_eq!(new.get(path), old.get(path));
+    }
+}
+
+/// The status and the body for a request, which is the nth that the imitation gets.
+type Answer = fn(&Registry, &str, usize) -> std::io::Result<(u16, Value)>;
+
+/// A registry without `GET /schemas`, `maxId` and the mark `deleted`.
+fn answer_plainly(registry: &Registry, request: &str, _: usize) -> std::io::Result<(u16, Value)> {
+    let mut reply = registry.try_call(&request.replace("/schemas?", "/absent?"), &Value::Null)?;
+    if let Some(members) = reply.body.as_object_mut() {
+        members.retain(|name, _| name != "maxId" && name != "deleted");
+    }
+    Ok((reply.status, reply.body))
+}
+
+/// A registry that throttles, inverts `deleted` in `GET /schemas` as Karapace does, and has the level
+/// NONE for a subject without one, as Apicurio does.
+fn answer_with_habits(
+    registry: &Registry,
+    request: &str,
+    nth: usize,
+) -> std::io::Result<(u16, Value)> {
+    if nth == 5 {
+        return Ok((429, Value::Null));
+    }
+    let request = if request.contains("/schemas?deleted=true") {
+        request.replace("deleted=true", "deleted=false")
+    } else {
+        request.replace("/schemas?deleted=false", "/schemas?deleted=true")
+    };
+    let reply = registry.try_call(&request, &Value::Null)?;
+    if reply.status == 404 && request.starts_with("GET /config/") {
+        return Ok((200, json!({"compatibilityLevel": "NONE"})));
+    }
+    Ok((reply.status, reply.body))
+}
+
+/// Serves the schemas of `registry` as another product would. Returns the URL, and the requests that
+/// it gets.
+fn start_imitation(registry: &Registry, answer: Answer) -> (String, Arc<Mutex<Vec<String>>>) {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let url = format!("http://{}", listener.local_addr().unwrap());
     let requests = Arc::new(Mutex::new(Vec::new()));
@@ -229,7 +286,7 @@ fn start_plain_registry(registry: &Registry) -> (String, Arc<Mutex<Vec<String>>>
     let registry = registry.clone();
     thread::spawn(move || {
         for stream in listener.incoming().flatten() {
-            let _ = respond(&stream, &registry, &log);
+            let _ = respond(&stream, &registry, answer, &log);
         }
     });
     (url, requests)
@@ -238,6 +295,7 @@ fn start_plain_registry(registry: &Registry) -> (String, Arc<Mutex<Vec<String>>>
 fn respond(
     mut stream: &TcpStream,
     registry: &Registry,
+    answer: Answer,
     log: &Mutex<Vec<String>>,
 ) -> std::io::Result<()> {
     let lines = BufReader::new(stream).lines().map_while(Result::ok);
@@ -246,12 +304,10 @@ fn respond(
         return Ok(());
     };
     log.lock().unwrap().push(request.to_owned());
-    let mut reply = registry.try_call(&request.replace("/schemas?", "/absent?"), &Value::Null)?;
-    if let Some(members) = reply.body.as_object_mut() {
-        members.retain(|name, _| name != "maxId" && name != "deleted");
-    }
-    let body = reply.body.to_string();
-    let head = format!("HTTP/1.1 {} \r\nConnection: close", reply.status);
+    let nth = log.lock().unwrap().len();
+    let (status, body) = answer(registry, request, nth)?;
+    let body = body.to_string();
+    let head = format!("HTTP/1.1 {status} \r\nConnection: close");
     let response = format!("{head}\r\nContent-Length: {}\r\n\r\n{body}", body.len());
     stream.write_all(response.as_bytes())
 }

@@ -36,7 +36,7 @@ pub(super) struct Plan {
     pub(super) revoked: Vec<Acl>,
     /// A DENY that would bind an operator, or an ALLOW that is wrong without it.
     pub(super) withheld: Vec<Acl>,
-    /// An ALLOW that only the target has. It may have been revoked while no mirror ran.
+    /// An ACL that only the target has. It may have been revoked while no mirror ran.
     pub(super) foreign: Vec<Acl>,
 }
 
@@ -52,19 +52,34 @@ impl Plan {
         let operators = BTreeSet::from_iter(operators.map(|it| it.principal.as_str()));
         let (denials, grants): (Vec<_>, Vec<_>) = source.iter().partition(|it| is_denial(it));
         let grants = Vec::from_iter(grants.into_iter().filter(|it| chosen.covers(it)));
-        let wide = Vec::from_iter(grants.iter().filter(|it| prefix_of(it).is_some()));
-        let is_exception = |denial: &Acl| {
-            wide.iter().any(|it| overlap(it, denial)) && !chosen.is_left_alone(denial)
-        };
+        let wide = Vec::from_iter(grants.iter().copied().filter(|it| prefix_of(it).is_some()));
 
         let mut plan = Self::default();
-        let mut skipped_for_all = Vec::new();
+        // An ALLOW that one of these overrides would grant more at the target than at the source.
+        let mut skipped = Vec::new();
         for denial in denials {
-            if !chosen.covers(denial) && !is_exception(denial) {
+            // A DENY for one name that is not chosen can meet only a wide ALLOW.
+            let candidates = if prefix_of(denial).is_some() {
+                &grants
+            } else {
+                &wide
+            };
+            let mut overlapping = candidates.iter().filter(|it| overlap(it, denial));
+            if chosen.is_left_alone(denial) {
+                // It may freeze the former source of a promoted topic, and would stop the moved
+                // applications. So it is copied only along with a new ALLOW of the same user.
+                let is_of_user =
+                    |it: &&&Acl| it.principal == denial.principal && it.principal != EVERYONE;
+                let mut of_user = overlapping.filter(is_of_user);
+                if !of_user.any(|it| !target.contains(it) && overrides(denial, it)) {
+                    skipped.extend(Some(denial).filter(|it| !target.contains(it)));
+                    continue;
+                }
+            } else if !chosen.covers(denial) && overlapping.next().is_none() {
                 continue;
             }
             if !operators.is_empty() && stops_every_mirror(denial) {
-                skipped_for_all.push(denial);
+                skipped.push(denial);
                 plan.withheld.push(denial.clone());
             } else if denial.principal != EVERYONE && operators.contains(&*denial.principal) {
                 plan.withheld.push(denial.clone());
@@ -73,7 +88,7 @@ impl Plan {
             }
         }
         for grant in grants {
-            if skipped_for_all.iter().any(|it| overrides(it, grant)) {
+            if skipped.iter().any(|it| overrides(it, grant)) {
                 plan.withheld.push(grant.clone());
             } else {
                 plan.wanted.push(grant.clone());
@@ -90,7 +105,7 @@ impl Plan {
             }
             if copied.contains(acl) {
                 plan.revoked.push(acl.clone());
-            } else if !is_denial(acl) && chosen.covers(acl) {
+            } else if chosen.covers(acl) {
                 plan.foreign.push(acl.clone());
             }
         }
@@ -114,10 +129,10 @@ impl Chosen<'_> {
         }
     }
 
-    /// Whether an ACL is about a promoted topic, and about no copied one.
+    /// Whether an ACL is about a topic that is promoted or lost at the source, and about no copied one.
     fn is_left_alone(&self, acl: &Acl) -> bool {
         acl.resource_type == ResourceType::TOPIC
-            && covers_any(acl, &self.scope.promoted)
+            && (covers_any(acl, &self.scope.promoted) || covers_any(acl, &self.scope.lost))
             && !self.covers(acl)
     }
 }
@@ -170,7 +185,7 @@ fn stops_every_mirror(denial: &Acl) -> bool {
     denial.principal == EVERYONE && denial.host == WILDCARD && needed.contains(&denial.operation)
 }
 
-/// Whether a DENY for everyone refuses something that an ALLOW grants or implies.
+/// Whether a DENY refuses something that an ALLOW grants or implies.
 fn overrides(denial: &Acl, grant: &Acl) -> bool {
     let is_implied = match denial.operation {
         OperationCode::ALL | OperationCode::DESCRIBE => true,
@@ -178,7 +193,9 @@ fn overrides(denial: &Acl, grant: &Acl) -> bool {
         _ => false,
     };
     let is_named = [OperationCode::ALL, denial.operation].contains(&grant.operation);
-    (is_implied || is_named) && overlap(denial, grant)
+    let principals = [denial.principal.as_str(), grant.principal.as_str()];
+    let has_common_user = principals[0] == principals[1] || principals.contains(&EVERYONE);
+    (is_implied || is_named) && has_common_user && overlap(denial, grant)
 }
 
 /// The beginning of all names that a pattern covers; `None` if it covers only one.

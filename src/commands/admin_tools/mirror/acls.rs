@@ -1,6 +1,7 @@
 //! Copies ACLs: reads both sides, and makes the changes that `acl_plan` decides.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::{Duration, Instant};
 
 use super::acl_plan::{Chosen, Plan, describe};
 use super::scope::{Scope, connect, fail_on};
@@ -8,8 +9,10 @@ use barnabas_admin::acls::AclFilter;
 use barnabas_admin::groups::GroupFilter;
 use barnabas_admin::{Admin, Outcome};
 use barnabas_base::logging::{info, warn};
+use barnabas_base::units::counted;
 use barnabas_client::{ClientError, ClusterOptions};
 use barnabas_mirror::Selection;
+use barnabas_os::clock;
 use barnabas_protocol::error::ErrorCode;
 use barnabas_security::acl::{Acl, PatternType, Permission, ResourceType};
 
@@ -28,6 +31,8 @@ pub(super) struct AclCopier {
     with_subjects: bool,
     /// The ACLs that this run has chosen at the source. Only these are ever deleted.
     copied: BTreeSet<Acl>,
+    /// When each DENY among them was first found revoked.
+    revoked_at: BTreeMap<Acl, Instant>,
     /// The remarks that the log has already.
     remarks: BTreeSet<String>,
 }
@@ -52,11 +57,12 @@ impl AclCopier {
             groups,
             with_subjects,
             copied: BTreeSet::new(),
+            revoked_at: BTreeMap::new(),
             remarks: BTreeSet::new(),
         })
     }
 
-    pub(super) async fn copy(&mut self, scope: &Scope) -> Result<(), String> {
+    async fn plan(&mut self, scope: &Scope) -> Result<Plan, String> {
         let at_source = read("the source", &mut self.source).await?;
         // An empty cluster in place of a lost one would seem to have revoked everything.
         if cluster_id(&mut self.source).await? != self.source_cluster_id {
@@ -73,8 +79,38 @@ impl AclCopier {
         self.copied
             .retain(|it| at_source.contains(it) || at_target.contains(it));
         self.copied.extend(plan.wanted.iter().cloned());
-        self.remark(&plan);
+        Ok(plan)
+    }
 
+    /// What differs between the two sides now. It changes nothing.
+    pub(super) async fn compare(&mut self, scope: &Scope) -> Result<Vec<String>, String> {
+        let plan = self.plan(scope).await?;
+        let mut remarks = remarks_on(&plan);
+        remarks.extend(plan.missing.first().map(|first| {
+            format!(
+                "the target lacks {}, such as {}. With --execute, they are copied first",
+                counted(plan.missing.len(), "ACL"),
+                describe(first)
+            )
+        }));
+        Ok(remarks)
+    }
+
+    /// `grace` is how long a DENY stays after the source has revoked it.
+    pub(super) async fn copy(&mut self, scope: &Scope, grace: Duration) -> Result<(), String> {
+        let plan = self.plan(scope).await?;
+        self.log_remarks(&plan);
+        self.apply(&plan, grace).await
+    }
+
+    /// Copies what is missing, and returns what still differs.
+    pub(super) async fn copy_once(&mut self, scope: &Scope) -> Result<Vec<String>, String> {
+        let plan = self.plan(scope).await?;
+        self.apply(&plan, Duration::ZERO).await?;
+        Ok(remarks_on(&plan))
+    }
+
+    async fn apply(&mut self, plan: &Plan, grace: Duration) -> Result<(), String> {
         // Whatever restricts comes first, and a failure ends the round. So the target never allows
         // more than it did before, or than the source does.
         let only = |acls: &[Acl], permission| {
@@ -86,26 +122,26 @@ impl AclCopier {
         };
         let denials = self.create(&only(&plan.missing, Permission::DENY)).await;
         self.delete(&only(&plan.revoked, Permission::ALLOW)).await?;
-        denials?;
+        denials.map_err(|why| format!("{why}\nso no ALLOW is copied either"))?;
         let grants = self.create(&only(&plan.missing, Permission::ALLOW)).await;
-        self.delete(&only(&plan.revoked, Permission::DENY)).await?;
+        let due = self.after_grace(only(&plan.revoked, Permission::DENY), grace);
+        self.delete(&due).await?;
         grants
     }
 
+    /// Those of the revoked ACLs that have been so for this long. A tool often deletes the ACLs of a
+    /// topic a moment before the topic, whose copy stays and must not be opened.
+    fn after_grace(&mut self, mut revoked: Vec<Acl>, grace: Duration) -> Vec<Acl> {
+        let now = clock::now();
+        let since = |acl: &Acl| self.revoked_at.get(acl).copied().unwrap_or(now);
+        self.revoked_at = revoked.iter().map(|it| (it.clone(), since(it))).collect();
+        revoked.retain(|it| now - self.revoked_at[it] >= grace);
+        revoked
+    }
+
     /// Logs once what differs between the sides on purpose.
-    fn remark(&mut self, plan: &Plan) {
-        let withheld = plan.withheld.iter().take(NAMED_MAX).map(|it| {
-            let acl = describe(it);
-            format!(
-                "the ACL {acl} is not copied: it is a DENY that would lock out an operator of the \
-                 target, or an ALLOW that such a DENY overrides"
-            )
-        });
-        let foreign = plan.foreign.iter().take(NAMED_MAX).map(|it| {
-            let acl = describe(it);
-            format!("only the target has the ACL {acl}. It stays; delete it if it was revoked")
-        });
-        let remarks = BTreeSet::from_iter(withheld.chain(foreign));
+    fn log_remarks(&mut self, plan: &Plan) {
+        let remarks = BTreeSet::from_iter(remarks_on(plan));
         for remark in remarks.difference(&self.remarks) {
             warn!("{remark}");
         }
@@ -130,6 +166,23 @@ impl AclCopier {
         }
         fail_on(problems)
     }
+}
+
+/// One sentence for each of the first ACLs that differ between the sides on purpose.
+fn remarks_on(plan: &Plan) -> Vec<String> {
+    let withheld = plan.withheld.iter().take(NAMED_MAX).map(|it| {
+        let why = if it.permission == Permission::DENY {
+            "it would lock out an operator of the target. So it restricts nobody there"
+        } else {
+            "the target lacks a DENY that overrides it at the source"
+        };
+        format!("the ACL {} is not copied: {why}", describe(it))
+    });
+    let foreign = plan.foreign.iter().take(NAMED_MAX).map(|it| {
+        let acl = describe(it);
+        format!("only the target has the ACL {acl}. It stays; delete it if it was revoked")
+    });
+    withheld.chain(foreign).collect()
 }
 
 async fn read(side: &str, admin: &mut Admin) -> Result<BTreeSet<Acl>, String> {

@@ -1,7 +1,6 @@
 //! What a mirror copies only on request: ACLs and schemas. Each is copied in rounds, beside the
 //! records and independently of the other.
 
-use std::collections::BTreeSet;
 use std::convert::Infallible;
 use std::future::pending;
 use std::time::Duration;
@@ -13,8 +12,9 @@ use super::arguments::{SourceArgs, TargetArgs};
 use super::registry::Registry;
 use super::schemas::SchemaCopier;
 use super::scope::{Scope, ScopeReader};
+use barnabas_admin::Mode;
 use barnabas_base::logging::warn;
-use barnabas_mirror::{MirrorHandle, Selection};
+use barnabas_mirror::{CopiedTopics, MirrorHandle, Selection};
 use barnabas_os::clock;
 
 const LOGGER: &str = "barnabas::mirror";
@@ -23,6 +23,8 @@ const LOGGER: &str = "barnabas::mirror";
 const PAUSE_FACTOR: u32 = 4;
 /// The longest such pause, so that a timeout does not delay the next round for long.
 const ADDED_PAUSE_MAX: Duration = Duration::from_secs(30);
+/// A DENY that the source has revoked stays for this many intervals.
+const GRACE_INTERVALS: u32 = 15;
 
 #[derive(Debug, Args)]
 pub(super) struct ExtraArgs {
@@ -87,7 +89,7 @@ impl Extras {
             let Some((mut copier, scopes)) = self.acls else {
                 return pending().await;
             };
-            let round = async |scope: &Scope| copier.copy(scope).await;
+            let round = async |scope: &Scope| copier.copy(scope, interval * GRACE_INTERVALS).await;
             repeat("ACLs", scopes, &mirror, interval, round).await
         };
         let schemas = async {
@@ -104,15 +106,33 @@ impl Extras {
         }
     }
 
-    /// Copies everything once, before these topics are promoted.
-    pub(super) async fn copy_once(self, topics: BTreeSet<String>) -> Result<(), String> {
+    /// Copies everything once before these topics are promoted, or only compares it. Returns a
+    /// sentence for each remaining difference.
+    pub(super) async fn finish(
+        self,
+        names: Vec<String>,
+        mode: Mode,
+    ) -> Result<Vec<String>, String> {
+        let topics = CopiedTopics {
+            copied: names.into_iter().collect(),
+            ..CopiedTopics::default()
+        };
+        let mut remarks = Vec::new();
         if let Some((mut copier, mut scopes)) = self.schemas {
-            copier.copy_all(&scopes.read(topics.clone()).await?).await?;
+            let scope = scopes.read(topics.clone()).await?;
+            match mode {
+                Mode::Execute => copier.copy_all(&scope).await?,
+                Mode::Validate => remarks.extend(copier.remark(&scope)),
+            }
         }
         if let Some((mut copier, mut scopes)) = self.acls {
-            copier.copy(&scopes.read(topics).await?).await?;
+            let scope = scopes.read(topics).await?;
+            remarks.extend(match mode {
+                Mode::Execute => copier.copy_once(&scope).await?,
+                Mode::Validate => copier.compare(&scope).await?,
+            });
         }
-        Ok(())
+        Ok(remarks)
     }
 }
 

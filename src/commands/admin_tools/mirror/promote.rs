@@ -8,6 +8,7 @@ use super::arguments::{GroupArgs, SourceArgs, TargetArgs, TopicArgs};
 use super::extras::ExtraArgs;
 use super::status::{count, delay};
 use crate::values;
+use barnabas_admin::Mode;
 use barnabas_admin::mirror_problems::refusal;
 use barnabas_base::text::printable;
 use barnabas_base::units::counted;
@@ -103,16 +104,19 @@ async fn promote_as_planned(args: &PromoteArgs, promotion: &mut Promotion) -> Re
         promotion.resume().await?;
     }
     let state = promotion.check(&mut planned).await.map_err(unpromoted)?;
-    if args.execute {
-        let copied = Box::pin(extras.copy_once(promotion.names().into_iter().collect()));
-        copied.await.map_err(unpromoted)?;
-    }
+    let mode = if args.execute {
+        Mode::Execute
+    } else {
+        Mode::Validate
+    };
+    let finished = Box::pin(extras.finish(promotion.names(), mode));
+    let remarks = finished.await.map_err(unpromoted)?;
     print_line(format!(
         "The source has stopped changing, and nothing is missing: {}, {}.",
         counted(state.partitions(), "partition"),
         counted(state.groups(), "group"),
     ));
-    for remark in &state.remarks {
+    for remark in state.remarks.iter().chain(&remarks) {
         print_line(format!("Note: {}.", printable(remark)));
     }
     if args.execute {

@@ -1,17 +1,23 @@
 //! The requests of the mirror to one schema registry. Those that read keep to what the registries of
-//! Confluent, Redpanda and Karapace have in common.
+//! Confluent, Redpanda, Karapace and Apicurio have in common.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{DefaultHasher, Hash, Hasher};
+use std::time::Duration;
 
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use serde_json::{Map, Value, json};
 
+use barnabas_os::clock;
 use barnabas_tool_support::registry_client::RegistryClient;
 use barnabas_tool_support::session::ClientProperties;
 
 /// The schemas in one response.
 const PAGE_SCHEMAS: usize = 200;
+const TOO_MANY_REQUESTS: u16 = 429;
+/// These outlast a limit for each minute.
+const THROTTLED_PAUSE: Duration = Duration::from_secs(1);
+const THROTTLED_ATTEMPTS_MAX: u32 = 70;
 
 pub(super) struct Registry {
     /// "the source's registry" or "the target's registry".
@@ -68,6 +74,11 @@ impl Registry {
     async fn list_in_pages(&self) -> Result<Listing, Failure> {
         let mut all = self.pages(true).await?;
         let live = self.pages(false).await?;
+        // Karapace takes `deleted` the other way round. Otherwise this is a version that was
+        // registered just now, which costs one slow listing.
+        if live.keys().any(|it| !all.contains_key(it)) {
+            return Err(self.malformed("fewer schemas with the deleted ones than without"));
+        }
         for (place, entry) in &mut all {
             entry.is_deleted = !live.contains_key(place);
         }
@@ -182,7 +193,20 @@ impl Registry {
 
     /// The compatibility level that is set for a subject, or the global one.
     pub(super) async fn level(&self, subject: Option<&str>) -> Result<Option<String>, Failure> {
-        let config = self.find(&config_path(subject)).await?.unwrap_or_default();
+        let path = config_path(subject);
+        let level = self.level_at(&path).await?;
+        // Apicurio answers NONE for a subject without a level of its own.
+        if subject.is_some() && level.as_deref() == Some("NONE") {
+            let in_force = self
+                .level_at(&format!("{path}?defaultToGlobal=true"))
+                .await?;
+            return Ok(level.filter(|own| in_force.is_none_or(|it| it == *own)));
+        }
+        Ok(level)
+    }
+
+    async fn level_at(&self, path: &str) -> Result<Option<String>, Failure> {
+        let config = self.find(path).await?.unwrap_or_default();
         Ok(config["compatibilityLevel"].as_str().map(str::to_owned))
     }
 
@@ -251,10 +275,16 @@ impl Registry {
     ) -> Result<Value, Failure> {
         let name = self.name;
         let body = body.map(|it| it.to_string()).unwrap_or_default();
-        let called = self.client.call(method, path.to_owned(), body).await;
-        let (status, text) = called.map_err(|why| Failure {
-            status: None,
-            message: format!("{name}: {why}"),
+        let (status, text) = self.send(method, path, body).await.map_err(|why| {
+            let hint = if why.contains("UnknownIssuer") {
+                "; set schema.registry.ssl.truststore.location in the properties of that side"
+            } else {
+                ""
+            };
+            Failure {
+                status: None,
+                message: format!("{name}: {why}{hint}"),
+            }
         })?;
         let json = serde_json::from_str::<Value>(&text);
         if status == 200 {
@@ -270,6 +300,26 @@ impl Registry {
             status: Some(status),
             message: format!("{name} responds to {method} {path} with {status}: {reason:?}{hint}"),
         })
+    }
+
+    /// Waits out the limit that hosted registries have on the rate of requests.
+    async fn send(
+        &self,
+        method: &'static str,
+        path: &str,
+        body: String,
+    ) -> Result<(u16, String), String> {
+        for _ in 1..THROTTLED_ATTEMPTS_MAX {
+            match self
+                .client
+                .call(method, path.to_owned(), body.clone())
+                .await?
+            {
+                (TOO_MANY_REQUESTS, _) => clock::sleep(THROTTLED_PAUSE).await,
+                response => return Ok(response),
+            }
+        }
+        self.client.call(method, path.to_owned(), body).await
     }
 
     fn malformed(&self, what: &str) -> Failure {

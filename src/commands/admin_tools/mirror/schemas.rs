@@ -10,6 +10,7 @@ use std::time::{Duration, Instant};
 use super::registry::{Entry, Failure, Listing, Place, Registry};
 use super::scope::{Scope, fail_on};
 use barnabas_base::logging::{info, warn};
+use barnabas_base::units::counted;
 use barnabas_os::clock;
 
 const LOGGER: &str = "barnabas::mirror";
@@ -98,6 +99,20 @@ impl SchemaCopier {
 
     pub(super) async fn copy_all(&mut self, scope: &Scope) -> Result<(), String> {
         fail_on(self.compare(scope, usize::MAX).await?)
+    }
+
+    /// A remark if the target lacked versions at the last listing.
+    pub(super) fn remark(&self, scope: &Scope) -> Option<String> {
+        let mut missing = Vec::from_iter(&self.at_source);
+        missing.retain(|(place, entry)| {
+            let own = self.at_target.get(place);
+            own.is_none_or(|it| it.id != entry.id) && !is_of_topic(&place.subject, &scope.promoted)
+        });
+        let (first, _) = missing.first()?;
+        Some(format!(
+            "the target lacks {} of schemas, such as {first}. With --execute, they are copied first",
+            counted(missing.len(), "version")
+        ))
     }
 
     /// Copies what differs, and returns what cannot be copied. `levels` is the number of known

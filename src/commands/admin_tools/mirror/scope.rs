@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use barnabas_admin::Admin;
 use barnabas_client::{Cluster, ClusterOptions, Target};
+use barnabas_mirror::CopiedTopics;
 use barnabas_protocol::mirror::LinkState;
 
 /// The problems that one round names.
@@ -13,6 +14,8 @@ const NAMED_PROBLEMS_MAX: usize = 20;
 pub(super) struct Scope {
     pub(super) copied: BTreeSet<String>,
     pub(super) promoted: BTreeSet<String>,
+    /// The copies whose source was deleted.
+    pub(super) lost: BTreeSet<String>,
 }
 
 /// Asks the target which topics are promoted.
@@ -30,14 +33,19 @@ impl ScopeReader {
         connect("the target", target).await.map(Self)
     }
 
-    /// `copied` may still have topics that were promoted a moment ago.
-    pub(super) async fn read(&mut self, mut copied: BTreeSet<String>) -> Result<Scope, String> {
+    /// `topics` may still have some that were promoted a moment ago.
+    pub(super) async fn read(&mut self, topics: CopiedTopics) -> Result<Scope, String> {
+        let CopiedTopics { mut copied, lost } = topics;
         let links = self.0.describe_mirrors(Target::Any).await;
         let mut links = links.map_err(|why| format!("the target: {why}"))?;
         links.retain(|it| it.link.state == LinkState::Promoted);
         let promoted = BTreeSet::from_iter(links.into_iter().map(|it| it.name));
         copied.retain(|it| !promoted.contains(it));
-        Ok(Scope { copied, promoted })
+        Ok(Scope {
+            copied,
+            promoted,
+            lost,
+        })
     }
 }
 
