@@ -34,6 +34,7 @@ spec:
           command: [barnabas, kubernetes, prepare]
           args:
             {{- include "barnabas.clientArguments" . | nindent 12 }}
+            - --with-registry
           volumeMounts:
             {{- include "barnabas.mounts" . | nindent 12 }}
       containers:

@@ -51,6 +51,9 @@ pub struct PrepareArgs {
     /// Advertise this port plus the number of the pod for that listener.
     #[arg(long, value_name = "PORT")]
     first_node_port: Option<u16>,
+    /// Also let the client log in to the schema registry, and trust it.
+    #[arg(long)]
+    with_registry: bool,
     /// The credentials for the Kubernetes API.
     #[arg(
         long,
@@ -72,6 +75,14 @@ pub(super) async fn run(args: &PrepareArgs) -> Result<(), String> {
         // The password of admin may change while the pod runs.
         let file = passwords.join("admin").display().to_string();
         client.insert(PASSWORD_FILE.into(), file);
+    }
+    if args.with_registry {
+        let tls = client.iter().filter(|it| it.0.starts_with("ssl."));
+        let tls = tls.map(|(name, value)| (format!("schema.registry.{name}"), value.clone()));
+        client.extend(Vec::from_iter(tls));
+        if let Some(password) = args.password("admin")? {
+            client.insert("basic.auth.user.info".into(), format!("admin:{password}"));
+        }
     }
     write(&args.output.join(CLIENT_FILE), &client)?;
     if let Some(id) = args.node_id {
@@ -123,19 +134,17 @@ impl PrepareArgs {
     /// Reads the password of a user from the mounted Secret, quoted for a JAAS entry. Returns
     /// `None` without `--passwords`.
     fn quoted_password(&self, user: &str) -> Result<Option<String>, String> {
+        Ok(self.password(user)?.as_deref().map(jaas::quote))
+    }
+
+    fn password(&self, user: &str) -> Result<Option<String>, String> {
         let read = |dir: &PathBuf| {
             let password = read_line(&dir.join(user));
             password.map_err(|why| {
                 format!("the Secret in auth.secret needs a password under the key {user}: {why}")
             })
         };
-        Ok(self
-            .passwords
-            .as_ref()
-            .map(read)
-            .transpose()?
-            .as_deref()
-            .map(jaas::quote))
+        self.passwords.as_ref().map(read).transpose()
     }
 }
 

@@ -9,19 +9,20 @@ use crate::kubernetes::installation::{
     CHART, UPGRADE, block, certify, create_secret, install, page,
 };
 
-const SOURCE: &str = "old-0.old.streams.svc:9092";
+const SOURCE_HOST: &str = "old-0.old.streams.svc";
 
 #[test]
 fn topics_are_copied_and_promoted() {
     let Some(cluster) = Kubernetes::start() else {
         return;
     };
-    let with_source = |text: &str| text.replace("old.example.com:9092", SOURCE);
+    let with_source = |text: &str| text.replace("old.example.com", SOURCE_HOST);
     let write = "producer-perf-test --topic payments.eu --num-records 3 --record-size 9 \
         --throughput -1";
     create_secret("old-users", &json!({"node": "n1", "admin": "old-secret"}));
     cluster.ask(&format!(
-        "helm install old {CHART} --wait --set fullnameOverride=old,nodes=1,auth.secret=old-users"
+        "helm install old {CHART} --wait --set fullnameOverride=old,nodes=1,auth.secret=old-users \
+         --set registry.enabled=true"
     ));
     cluster.ask("kubectl exec old-0 -- barnabas topics --create --topic payments.eu");
     cluster.ask(&format!("kubectl exec old-0 -- barnabas {write}"));
@@ -30,6 +31,7 @@ fn topics_are_copied_and_promoted() {
     cluster.follow(block("TLS and users", 0));
     let secured = json!({
         "nodes": 1,
+        "registry": {"enabled": true},
         "tls": {"secret": "barnabas-tls"},
         "auth": {"secret": "barnabas-users"},
     });
@@ -38,7 +40,7 @@ fn topics_are_copied_and_promoted() {
         "old.properties",
         "security.protocol=SASL_PLAINTEXT\nsasl.mechanism=SCRAM-SHA-512\n\
          sasl.jaas.config=org.apache.kafka.common.security.scram.ScramLoginModule required \
-         username=\"admin\" password=\"old-secret\";\n",
+         username=\"admin\" password=\"old-secret\";\nbasic.auth.user.info=admin:old-secret\n",
     );
     cluster.follow(block("The mirror", 0));
     let values = with_source(page().section("The mirror").blocks_in("yaml")[0]);
