@@ -217,6 +217,8 @@ groups:
         expr: |
           group by (job, topic) (
             barnabas_mirror_delay_seconds{job=~"barnabas.*"} > 5 * 60
+            or barnabas_mirror_group_delay_seconds{job=~"barnabas.*"} > 5 * 60
+            or delta(barnabas_mirror_missed_records{job=~"barnabas.*"}[30m]) > 0
             or barnabas_mirror_stopped_partitions{job=~"barnabas.*"} > 0
             or barnabas_mirror_up{job=~"barnabas.*"} == 0
           )
@@ -224,7 +226,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: 'The copy of {{ $labels.topic }} is far behind its source, has stopped, or has no mirror.'
+          summary: 'The copy of {{ $labels.topic }} is far behind its source, has a gap, has stopped, or has no mirror.'
 
   - name: barnabas-clients
     rules:
