@@ -31,6 +31,8 @@ pub struct Reversal {
     pub topics: Vec<ReversedTopic>,
     /// The chosen topics that are copies of the source already.
     pub reversed: Vec<String>,
+    /// The chosen topics of the target that were never copied to the source.
+    pub uncopied: Vec<String>,
     /// Why other chosen topics cannot be reversed, by their names.
     pub refused: Problems,
     /// The ends of the target's partitions that the plan was made for.
@@ -67,6 +69,7 @@ impl Reversal {
             target: Side::target(target).await?,
             topics: Vec::new(),
             reversed: Vec::new(),
+            uncopied: Vec::new(),
             refused: Problems::new(),
             ends: BTreeMap::new(),
         };
@@ -90,12 +93,20 @@ impl Reversal {
             chosen.contains(name) && it.link.source.cluster_id == layout.cluster_id
         });
         let missing = chosen.literal_names().find(|it| !copies.contains_key(*it));
-        if let Some(what) = missing.or_else(|| copies.is_empty().then_some("that matches")) {
+        if let Some(what) = missing.or_else(|| copies.is_empty().then_some("a chosen topic")) {
             return Err(format!(
-                "the source has no topic {what} that was mirrored from the target. --source-server \
-                 names the promoted cluster, and --bootstrap-server the one that returns"
+                "the source has not mirrored {what} from the target. --source-server names the \
+                 promoted cluster, and --bootstrap-server the one that returns"
             ));
         }
+        let is_copy = |name| {
+            returning
+                .get(name)
+                .is_some_and(|it| it.link.state != LinkState::Promoted)
+        };
+        let names = layout.topics.keys().filter(|it| chosen.contains_topic(it));
+        let uncopied = names.filter(|it| !copies.contains_key(*it) && !is_copy(*it));
+        self.uncopied = uncopied.cloned().collect();
         let mut promoted = Vec::new();
         for (name, copy) in copies {
             let own = returning.get(&name).map(|it| &it.link);

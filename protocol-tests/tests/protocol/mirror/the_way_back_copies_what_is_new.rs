@@ -59,7 +59,8 @@ fn a_site_returns_without_the_records_that_never_left_it() {
     pair.sites
         .expect(REVERSE, 1, &["names the promoted cluster"]);
     let words = ["Partition 0: the offsets 3 to 6 (4) never reached the source"];
-    back.expect(REVERSE, 0, &words);
+    first.create_topic("late", 1);
+    back.expect(REVERSE, 0, &[words[0], "they stay as they are: late."]);
     assert_eq!(first.end_offset("t", 0), 7);
     back.expect(&format!("{REVERSE} --execute"), 0, &words);
     assert_eq!(first.end_offset("t", 0), 3);

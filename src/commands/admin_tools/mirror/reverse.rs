@@ -31,6 +31,12 @@ pub(super) async fn run(args: &ReverseArgs) -> Result<String, String> {
     for topic in &reversal.topics {
         print_line(describe(topic));
     }
+    if !reversal.uncopied.is_empty() {
+        print_line(format!(
+            "No record of these topics has reached the source, and they stay as they are: {}.",
+            reversal.uncopied.join(", ")
+        ));
+    }
     if !reversal.topics.is_empty() {
         if args.execute {
             execute(&mut reversal).await?;
