@@ -117,6 +117,12 @@ impl Mirror {
                 promoted.join(", ")
             );
         }
+        if !chosen.is_empty() && chosen.iter().all(|it| topics.own_copies.contains(it)) {
+            warn!(
+                "the chosen topics of the source are copies of the target's, and are not copied \
+                 back. Are --source-server and --bootstrap-server exchanged?"
+            );
+        }
         if topics.chosen(shared).is_empty() {
             warn!(
                 "the source lists no topic that matches; the mirror waits for one. It sees only \

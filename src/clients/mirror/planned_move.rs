@@ -9,7 +9,7 @@ use crate::problems::{NAMED_PROBLEMS_MAX, Problems, fail_on, refused};
 use crate::promotion::{Promotion, ask_leaders};
 use crate::settings::Selection;
 use crate::side::Side;
-use crate::topics::MORE_PARTITIONS;
+use crate::topics::{CREATED_AGAIN, MORE_PARTITIONS};
 use barnabas_admin::groups::GroupFilter;
 use barnabas_admin::{Mode, Partition};
 use barnabas_base::units::counted;
@@ -122,13 +122,15 @@ impl PlannedMove {
             .iter()
             .filter(|it| !layout.has_source(&it.name, &it.link.source));
         fail_on(&Problems::from_iter(foreign.map(|it| {
-            let why = if it.link.source.cluster_id == layout.cluster_id {
-                "the source has deleted it, or hides it. Promote it with --allow-loss".to_owned()
-            } else {
+            let why = if it.link.source.cluster_id != layout.cluster_id {
                 format!(
                     "it is copied from another cluster, {}",
                     it.link.source.cluster_id
                 )
+            } else if layout.topics.contains_key(&it.name) {
+                CREATED_AGAIN.to_owned()
+            } else {
+                "the source has deleted it, or hides it. Promote it with --allow-loss".to_owned()
             };
             (it.name.clone(), why)
         })))?;

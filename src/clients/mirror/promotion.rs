@@ -58,7 +58,10 @@ impl Promotion {
             return Err(format!("the target has no mirrored topic {name}"));
         }
         if topics.is_empty() {
-            return Err("the target has no mirrored topic that matches".to_owned());
+            return Err(
+                "the target has no mirrored topic that matches and that this user may describe"
+                    .to_owned(),
+            );
         }
         let linked = topics.iter().map(|it| it.name.clone()).collect();
         let is_promoted = |it: &mut MirroredTopic| it.link.state == LinkState::Promoted;

@@ -93,11 +93,7 @@ impl Side {
             api_timeout: options.api_timeout.min(API_TIMEOUT),
             ..options.clone()
         };
-        let failed = |why: ClientError| {
-            let servers = &options.bootstrap_servers;
-            let advice = why.with_advice().replace("--command-config", file_option);
-            format!("{name} at {servers} cannot be reached: {advice}")
-        };
+        let failed = |why| connection_failure(name, file_option, &options, &why);
         let cluster = Cluster::connect(options.clone()).await.map_err(failed)?;
         let admin = Admin::new(Cluster::connect(options.clone()).await.map_err(failed)?);
         let mut side = Self {
@@ -165,19 +161,20 @@ impl Side {
         &mut self,
         changes: &[(LinkChange, usize)],
     ) -> Result<Vec<Outcome>, String> {
-        let outcomes = self.admin.alter_mirrors(changes).await;
-        outcomes.map_err(|why| match why {
+        match self.admin.alter_mirrors(changes).await {
             // A broker forwards the request, and has no better code if the controller lacks the API.
-            ClientError::Refused {
-                code: ErrorCode::UnknownServerError,
-                ..
-            } => format!(
+            Err(
+                why @ ClientError::Refused {
+                    code: ErrorCode::UnknownServerError,
+                    ..
+                },
+            ) => Err(format!(
                 "{} The controllers of {} need Barnabas 0.7.0 or later too.",
                 self.failure(&why),
                 self.name
-            ),
-            why => self.failure(&why),
-        })
+            )),
+            outcomes => outcomes.map_err(|why| self.failure(&why)),
+        }
     }
 
     /// Like [`Self::links`], for a cluster of any kind. Other brokers log an unknown request as an
@@ -276,6 +273,20 @@ impl Side {
         }
         refused(&what, &code.into())
     }
+}
+
+fn connection_failure(
+    side: &str,
+    file_option: &str,
+    options: &ClusterOptions,
+    why: &ClientError,
+) -> String {
+    let advice = why.with_advice().replace("--command-config", file_option);
+    if matches!(why, ClientError::LoginFailed { .. }) {
+        return format!("{side} refuses the login in {file_option}: {advice}");
+    }
+    let servers = &options.bootstrap_servers;
+    format!("{side} at {servers} cannot be reached: {advice}")
 }
 
 /// The leading batches that are complete. A response can end within a batch.

@@ -27,6 +27,8 @@ const REPLICAS_MIN: usize = 3;
 /// The partitions in one request that creates topics. The controller refuses 10,000.
 const NEW_PARTITIONS_MAX: usize = 4000;
 
+pub(crate) const CREATED_AGAIN: &str = "the source was deleted and created again. Delete the copy \
+    to get the new records, or promote it with --allow-loss to keep the old ones";
 pub(crate) const MORE_PARTITIONS: &str =
     "the copy has more partitions than the source, so keys will change their partitions";
 
@@ -43,7 +45,7 @@ pub(crate) struct TopicKeeper {
     /// the work of its new owners.
     promoted: BTreeSet<String>,
     /// The topics of the source that are copies of the target's, as of the last look for obstacles.
-    own_copies: BTreeSet<String>,
+    pub(crate) own_copies: BTreeSet<String>,
 }
 
 impl TopicKeeper {
@@ -424,7 +426,7 @@ impl TopicKeeper {
             .layout
             .has_source(&topic.name, &topic.link.source)
         {
-            "the source was deleted and created again. Delete the copy to begin anew, or promote it"
+            CREATED_AGAIN
         } else {
             return None;
         };

@@ -79,6 +79,9 @@ fn a_source_that_was_created_again_stops_its_topic_until_the_copy_is_deleted() {
         "stopped"
     );
     assert_eq!(records(&mut target, "t"), before);
+    let promote = "promote --all --source-server SOURCE";
+    pair.sites
+        .expect(promote, 1, &["Delete the copy to get the new records"]);
 
     // The topic is back too soon for `delete_topic`, which waits until it is gone.
     let request = DeleteTopicsRequest::default()
@@ -161,6 +164,7 @@ fn mistakes_are_named_at_the_start_and_change_nothing() {
 
     // Once it has topics, a service starts in spite of another one.
     stop(&pair.sites.start("--topics empty"));
+    wait_for_output(&pair.sites.reversed().start("--topics empty"), "exchanged?");
     let mirror = pair.sites.start("--topics .*");
     wait_for_output(
         &mirror,

@@ -48,8 +48,8 @@ impl AclCopier {
         let mut source = connect("the source", source).await?;
         let mut target = connect("the target", target).await?;
         read("the source", &mut source).await?;
-        read("the target", &mut target).await?;
         check_right_to_alter(&mut target).await?;
+        read("the target", &mut target).await?;
         Ok(Self {
             source_cluster_id: cluster_id(&mut source).await?,
             source,
@@ -191,13 +191,17 @@ async fn read(side: &str, admin: &mut Admin) -> Result<BTreeSet<Acl>, String> {
         Err(ClientError::Refused {
             code: ErrorCode::SecurityDisabled,
             ..
-        }) => Err(format!("--acls needs an authorizer, and {side} has none")),
+        }) => Err(no_authorizer(side)),
         Err(ClientError::Refused {
             code: ErrorCode::ClusterAuthorizationFailed,
             ..
         }) => Err(format!("--acls needs Describe on the cluster at {side}")),
         Err(why) => Err(format!("{side} does not list its ACLs: {why}")),
     }
+}
+
+fn no_authorizer(side: &str) -> String {
+    format!("--acls needs an authorizer, and {side} has none")
 }
 
 /// No topic can have the name in this filter, so the request only tests the right.
@@ -215,6 +219,7 @@ async fn check_right_to_alter(target: &mut Admin) -> Result<(), String> {
         Some(why) if why.code == ErrorCode::ClusterAuthorizationFailed => {
             Err("--acls needs Alter on the cluster at the target".to_owned())
         }
+        Some(why) if why.code == ErrorCode::SecurityDisabled => Err(no_authorizer("the target")),
         Some(why) => Err(format!("the target: {}", why.message_or_default())),
     }
 }

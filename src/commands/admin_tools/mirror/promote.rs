@@ -6,7 +6,7 @@ use clap::Args;
 
 use super::arguments::{GroupArgs, SourceArgs, TargetArgs, TopicArgs};
 use super::extras::ExtraArgs;
-use super::status::{count, delay};
+use super::status::delay;
 use crate::values;
 use barnabas_admin::Mode;
 use barnabas_admin::mirror_problems::refusal;
@@ -175,17 +175,14 @@ fn losses(state: &TopicState, now_ms: i64) -> Vec<String> {
             .map_or(it.copied_end, |at| at.log_end);
         if (0..it.source_end).contains(&end) {
             lines.push(format!(
-                "Partition {} lacks at least {} records, from offset {end} on.",
+                "Partition {} lacks at least {}, from offset {end} on.",
                 it.partition,
-                count(it.source_end - end)
+                records(it.source_end - end)
             ));
         }
         if it.missed > 0 {
-            let missed = count(it.missed);
-            lines.push(format!(
-                "Partition {} has a gap of {missed} records.",
-                it.partition
-            ));
+            let missed = records(it.missed);
+            lines.push(format!("Partition {} has a gap of {missed}.", it.partition));
         }
     }
     for (index, at) in state
@@ -211,6 +208,10 @@ fn losses(state: &TopicState, now_ms: i64) -> Vec<String> {
         });
     }
     lines
+}
+
+fn records(count: i64) -> String {
+    counted(count.try_into().unwrap_or(usize::MAX), "record")
 }
 
 fn utc(ms: i64) -> String {

@@ -48,9 +48,9 @@ pub(super) async fn run(args: &StatusArgs) -> Result<String, String> {
             json!({ "topics": topics, "refused_topics": refused })
         )
     } else if is_empty && !args.topics.is_empty() {
-        "No mirrored topic matches.\n".to_owned()
+        "No mirrored topic matches, as far as this user may describe them.\n".to_owned()
     } else if is_empty {
-        "No topic is mirrored.\n".to_owned()
+        "No topic is mirrored, as far as this user may describe them.\n".to_owned()
     } else {
         text(&topics, refused)
     })

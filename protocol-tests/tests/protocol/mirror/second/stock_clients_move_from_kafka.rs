@@ -144,8 +144,8 @@ fn each_side_has_its_own_certificate_and_password() {
         format!("--topics t --source-config {of_source} --command-config {of_target}")
     };
     for (passwords, side) in [
-        (["two", "two"], "the source at"),
-        (["one", "one"], "the target at"),
+        (["two", "two"], "the source refuses the login"),
+        (["one", "one"], "the target refuses the login"),
     ] {
         let wrong = format!(
             "--source-server SOURCE {}",
