@@ -1,6 +1,6 @@
 //! The section of the page about the mirror, between two releases of the chart that need logins.
 
-use protocol_tests::kubernetes::Kubernetes;
+use protocol_tests::kubernetes::{Kubernetes, NAMESPACE};
 use protocol_tests::page::commands_of;
 use protocol_tests::wait::wait_until;
 use serde_json::json;
@@ -44,7 +44,9 @@ fn topics_are_copied_and_promoted() {
     );
     cluster.follow(block("The mirror", 0));
     let values = with_source(page().section("The mirror").blocks_in("yaml")[0]);
-    cluster.shell.write("mirror.yaml", &values);
+    cluster
+        .shell
+        .write("mirror.yaml", &values.replace("NAMESPACE", NAMESPACE));
     cluster.ask(&format!("{UPGRADE} --values mirror.yaml --wait"));
     let end = || {
         cluster
