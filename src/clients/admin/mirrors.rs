@@ -85,8 +85,7 @@ impl<T: Transport> Admin<T> {
         reports: &[Report],
     ) -> Result<Vec<Outcome>, ClientError> {
         let mut verdicts = Vec::new();
-        let elements = |it: &Report| 1 + it.partitions.len() + it.groups.len() + it.refused.len();
-        for part in parts(reports, ELEMENTS_MAX, elements) {
+        for part in parts(reports, ELEMENTS_MAX, Report::elements) {
             let request = ReportMirrorsRequest(mirror::encode(&part.to_vec()).into());
             verdicts.extend(self.call_privately(broker, &request).await?);
         }

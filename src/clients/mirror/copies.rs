@@ -130,7 +130,7 @@ impl TopicCopy {
             partitions,
             groups,
             problem: problem.cloned().unwrap_or_default(),
-            refused: Vec::new(),
+            ..Report::default()
         }
     }
 }

@@ -19,6 +19,7 @@
 //!
 //! - `promotion`: makes copies writable.
 //! - `planned_move`: checks beforehand that nothing is missing.
+//! - `last_options`: copies the options of topics once more.
 //! - `reversal`: turns the former source into the copy.
 //! - `forks`: finds where the logs of two sites begin to differ.
 //!
@@ -31,6 +32,7 @@ mod copier;
 mod copies;
 mod forks;
 mod groups;
+mod last_options;
 mod mirror;
 mod options;
 mod planned_move;

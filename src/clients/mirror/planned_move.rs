@@ -22,7 +22,7 @@ use barnabas_protocol::mirror::{GroupOffset, GroupOffsets, MirroredTopic, Positi
 use barnabas_protocol::records::copies::fingerprint_at;
 
 pub struct PlannedMove {
-    source: Side,
+    pub(crate) source: Side,
     groups: Selection,
     /// How long the source must stay as it is.
     quiet_time: Duration,

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 
+use crate::last_options::copy_last_options;
 use crate::planned_move::{PlannedMove, SourceState};
 use crate::problems::{Problems, fail_on, refused};
 use crate::settings::Selection;
@@ -110,6 +111,13 @@ impl Promotion {
                 "the group {group} reads at the target already, and keeps its offsets there"
             ));
         }
+        let options = copy_last_options(
+            &mut planned.source,
+            &mut self.target,
+            &self.topics,
+            Mode::Validate,
+        );
+        state.remarks.extend(options.await?);
         Ok(state)
     }
 
@@ -133,6 +141,13 @@ impl Promotion {
         let finished = async {
             fail_on(&self.change(LinkAction::Stop, &names).await?)?;
             planned.copy_offsets(self, state, Mode::Execute).await?;
+            copy_last_options(
+                &mut planned.source,
+                &mut self.target,
+                &self.topics,
+                Mode::Execute,
+            )
+            .await?;
             planned.check_unchanged(&self.topics, state).await
         };
         match finished.await {

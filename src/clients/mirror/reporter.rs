@@ -27,7 +27,11 @@ pub(crate) async fn report_to(shared: Arc<Shared>, broker: i32) -> i32 {
                 .ok()
                 .map(Admin::new);
         }
-        let reports = shared.copies.lock().reports(clock::wall_ms());
+        let mut reports = shared.copies.lock().reports(clock::wall_ms());
+        for report in &mut reports {
+            let options = shared.settings.topic_options.iter();
+            report.own_options = options.map(|it| it.0.clone()).collect();
+        }
         if let Some(connected) = &mut admin
             && connected
                 .report_mirrors_at(Target::Any, &reports)

@@ -167,6 +167,8 @@ message! {
         groups: Vec<GroupReport>,
         // Why the topic as a whole is not copied as it should be; empty if nothing is wrong.
         problem: String,
+        // The names of the options that the copy gets from its operator, and not from its source.
+        own_options: Vec<String>,
         // The chosen topics that have no copy, and so no report. The first report carries them.
         refused: Vec<RefusedTopic>,
     }
@@ -298,8 +300,15 @@ impl From<Result<(), Refusal>> for Verdict {
 impl Report {
     /// The most groups in a report.
     pub const GROUPS_MAX: usize = 200;
+    /// The most names of options in a report, which is more than a topic has.
+    pub const OPTIONS_MAX: usize = 64;
     /// The most refused topics in a report.
     pub const REFUSED_MAX: usize = 20;
+
+    /// What it counts for [`ELEMENTS_MAX`].
+    pub fn elements(&self) -> usize {
+        1 + self.partitions.len() + self.groups.len() + self.own_options.len() + self.refused.len()
+    }
 
     /// The offsets that the source has and the copy lacks.
     pub fn records_behind(&self) -> i64 {

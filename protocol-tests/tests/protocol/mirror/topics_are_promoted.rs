@@ -4,7 +4,7 @@ use kafka_protocol::messages::ConsumerGroupHeartbeatRequest;
 use nix::sys::signal::Signal;
 use protocol_tests::mirror::{stop, wait_for_output};
 use protocol_tests::skip_unless_barnabas;
-use protocol_tests::topics::delete_records;
+use protocol_tests::topics::{delete_records, set_option};
 use protocol_tests::transactions::{
     GROUP, TransactionVersion, TransactionalProducer, find_coordinator, read_committed,
     stable_offset,
@@ -13,7 +13,7 @@ use protocol_tests::wait::wait_until;
 use protocol_tests::wire::{group_id, raw_frame, str_bytes, topic_name};
 
 use super::pair::{
-    POLICY_VIOLATION, Pair, assert_copied, commit, wait_for_commit, wait_for_end, write,
+    POLICY_VIOLATION, Pair, assert_copied, commit, option, wait_for_commit, wait_for_end, write,
 };
 
 const PLANNED: &str = "promote --source-server SOURCE --quiet-time 100ms";
@@ -213,4 +213,41 @@ fn a_promotion_that_was_interrupted_catches_up_when_it_is_repeated() {
     write(&mut source, "t", "late", 0..2);
     pair.sites.promote();
     assert_copied(&mut source, &mut target, "t");
+}
+
+#[test]
+fn a_planned_move_copies_the_last_options_and_keeps_those_of_the_operator() {
+    skip_unless_barnabas!();
+    let mut pair = Pair::start();
+    let (mut source, mut target) = pair.connect();
+    for topic in ["t", "unreported"] {
+        source.create_topic(topic, 1);
+    }
+    let mirror = pair
+        .sites
+        .start("--topics .* --topic-config retention.bytes=5000000");
+    pair.sites
+        .wait_for_status("t", |it| it["state"] == "copying");
+    stop(&mirror);
+    set_option(&mut source, "t", "retention.ms", "-1");
+    pair.sites.expect(&format!("{PLANNED} --topics t"), 0, &[]);
+    assert_ne!(option(&mut target, "t", "retention.ms"), "-1");
+    pair.sites
+        .expect(&format!("{PLANNED} --topics t --execute"), 0, &[]);
+    assert_eq!(option(&mut target, "t", "retention.ms"), "-1");
+    assert_eq!(option(&mut target, "t", "retention.bytes"), "5000000");
+
+    pair.target.stop();
+    pair.target.restart();
+    let words = ["unreported keeps other values than its source for retention.bytes"];
+    pair.sites.expect(
+        &format!("{PLANNED} --topics unreported --execute"),
+        0,
+        &words,
+    );
+    let (_, mut target) = pair.connect();
+    assert_eq!(
+        option(&mut target, "unreported", "retention.bytes"),
+        "5000000"
+    );
 }

@@ -74,6 +74,9 @@ fn bounded(mut report: Report, partitions: usize) -> Report {
     report.groups.shrink_to_fit();
     report.refused.truncate(Report::REFUSED_MAX);
     report.refused.shrink_to_fit();
+    report.own_options.truncate(Report::OPTIONS_MAX);
+    report.own_options.shrink_to_fit();
+    report.own_options.iter_mut().for_each(cut);
     cut(&mut report.problem);
     for topic in &mut report.refused {
         cut(&mut topic.name);
