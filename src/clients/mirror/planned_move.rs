@@ -11,6 +11,7 @@ use crate::settings::Selection;
 use crate::side::Side;
 use crate::topics::{CREATED_AGAIN, MORE_PARTITIONS};
 use barnabas_admin::groups::GroupFilter;
+use barnabas_admin::mirror_problems::problems_of;
 use barnabas_admin::{Mode, Partition};
 use barnabas_base::units::counted;
 use barnabas_client::consumer::IsolationLevel::ReadUncommitted;
@@ -88,8 +89,8 @@ impl PlannedMove {
                 let (topic, index) = partition;
                 let why = format!(
                     "it was promoted earlier, and partition {index} of the source has later records \
-                     from offset {copied_end} on, which no mirror copies. If the source is the live \
-                     side now, run `barnabas mirror reverse` first"
+                     from offset {copied_end} on, which no mirror copies. If the source is Barnabas, and \
+                     the live side now, run `barnabas mirror reverse` first"
                 );
                 problems.insert(topic, why);
             }
@@ -240,6 +241,13 @@ impl PlannedMove {
             let missing = || format!("partition {index} is missing at the target");
             problems.entry(topic.clone()).or_insert_with(missing);
         }
+        let stopped = promotion.topics.iter();
+        let stopped = stopped
+            .filter(|it| it.report.stopped_partitions() > 0 && problems.contains_key(&it.name));
+        let reasons = Vec::from_iter(stopped.take(NAMED_PROBLEMS_MAX).flat_map(problems_of));
+        if !reasons.is_empty() {
+            return Err(reasons.join("\n"));
+        }
         fail_on(&problems).map_err(|why| {
             format!(
                 "{why}\nThe source has more. Is the mirror running? See `barnabas mirror status`."
@@ -286,7 +294,13 @@ impl PlannedMove {
     fn compare_topics(&self, promotion: &Promotion, state: &mut SourceState) {
         let source = &self.source.layout;
         let target = &promotion.target.layout;
-        for MirroredTopic { name, .. } in &promotion.topics {
+        for MirroredTopic { name, report, .. } in &promotion.topics {
+            if report.missed() > 0 {
+                let missed = counted(report.missed().try_into().unwrap_or(usize::MAX), "record");
+                state.remarks.push(format!(
+                    "{name}: the source has deleted {missed} before the mirror could copy them"
+                ));
+            }
             if target.partitions_of(name).count() > source.partitions_of(name).count() {
                 state.remarks.push(format!("{name}: {MORE_PARTITIONS}"));
             }

@@ -188,6 +188,10 @@ fn offsets_of_groups_follow_the_source_as_far_as_the_records_do() {
     commit(&mut source, "later", "t", 1);
     wait_for_commit(&mut target, "later", "t", 1);
     assert_eq!(stable_offset(&mut target, "g", "t"), Some(6));
+    wait_until("a promotion names the group that is ahead", || {
+        let output = pair.sites.expect("promote --all --allow-loss", 0, &[]);
+        output.contains("The group g may repeat or skip records")
+    });
 
     commit(&mut source, "beyond", "t", 500);
     wait_for_commit(&mut target, "beyond", "t", 9);

@@ -51,6 +51,12 @@ fn a_truncated_source_stops_its_partition_even_after_it_has_grown_again() {
     }
     let words = ["regrown-0 has stopped: the source has another record at offset 4"];
     pair.sites.expect("status", 0, &words);
+    let promote =
+        "promote --topics regrown --source-server SOURCE --quiet-time 100ms --timeout 100ms";
+    pair.sites.expect(promote, 1, &words);
+    let words = ["Partition 0 has stopped: the source has another record"];
+    pair.sites
+        .expect("promote --topics regrown --allow-loss", 0, &words);
     wait_for_output(
         &mirror,
         "short-0 is not copied any more: the source ends before offset 5",
@@ -127,7 +133,11 @@ fn a_gap_is_reported_and_leaves_no_transaction_open() {
     let mut stable = list_offsets("t", 0, -1);
     stable.isolation_level = 1;
     assert_eq!(target.call(7, &stable).topics[0].partitions[0].offset, 6);
-    pair.sites.promote();
+    let output = pair.sites.promote();
+    assert!(
+        output.contains("emptied: the source has deleted 6 records"),
+        "{output}"
+    );
     assert_eq!(target.produce("emptied", -1, &[b"next"]), 7);
 }
 

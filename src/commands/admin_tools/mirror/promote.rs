@@ -173,7 +173,10 @@ fn losses(state: &TopicState, now_ms: i64) -> Vec<String> {
             .partitions
             .get(&it.partition)
             .map_or(it.copied_end, |at| at.log_end);
-        if (0..it.source_end).contains(&end) {
+        if it.is_stopped && !it.problem.is_empty() {
+            let why = printable(&it.problem);
+            lines.push(format!("Partition {} has stopped: {why}.", it.partition));
+        } else if (0..it.source_end).contains(&end) {
             lines.push(format!(
                 "Partition {} lacks at least {}, from offset {end} on.",
                 it.partition,
@@ -198,7 +201,12 @@ fn losses(state: &TopicState, now_ms: i64) -> Vec<String> {
     }
     for group in report.groups.iter().filter(|it| !it.has_members) {
         let id = printable(&group.group);
-        lines.push(if group.delay_ms >= 0 {
+        lines.push(if !group.problem.is_empty() {
+            format!(
+                "The group {id} may repeat or skip records: {}.",
+                printable(&group.problem)
+            )
+        } else if group.delay_ms >= 0 {
             format!(
                 "The group {id} may read again what it had not committed by {}.",
                 utc(now_ms - group.delay_ms)
