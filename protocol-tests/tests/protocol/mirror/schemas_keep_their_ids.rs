@@ -162,6 +162,13 @@ fn another_schema_under_an_id_a_wrong_address_and_a_missing_right_are_named() {
         pair.sites.expect(&arguments, 1, &[words]);
     };
     let before = new.get(ALL_SCHEMAS);
+    refuses(&new.url(), "are the same");
+    let exchanged = format!(
+        "--source-server SOURCE --topics t {}",
+        flags(&new.url(), &old)
+    );
+    pair.sites
+        .expect(&exchanged, 1, &["names the registry of the source"]);
     refuses(&old.url(), "the id 1 stands for version 1 of \"t-value\"");
     assert_eq!(new.get(ALL_SCHEMAS), before);
     refuses(

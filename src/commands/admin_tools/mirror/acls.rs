@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
 use super::acl_plan::{Chosen, Plan, describe};
-use super::scope::{Scope, connect, fail_on};
+use super::scope::{Scope, cluster_id, connect, fail_on};
 use barnabas_admin::acls::AclFilter;
 use barnabas_admin::groups::GroupFilter;
 use barnabas_admin::{Admin, Outcome};
@@ -51,7 +51,7 @@ impl AclCopier {
         check_right_to_alter(&mut target).await?;
         read("the target", &mut target).await?;
         Ok(Self {
-            source_cluster_id: cluster_id(&mut source).await?,
+            source_cluster_id: cluster_id("the source", &mut source).await?,
             source,
             target,
             groups,
@@ -65,7 +65,7 @@ impl AclCopier {
     async fn plan(&mut self, scope: &Scope) -> Result<Plan, String> {
         let at_source = read("the source", &mut self.source).await?;
         // An empty cluster in place of a lost one would seem to have revoked everything.
-        if cluster_id(&mut self.source).await? != self.source_cluster_id {
+        if cluster_id("the source", &mut self.source).await? != self.source_cluster_id {
             return Err("another cluster has taken the address of the source".to_owned());
         }
         let at_target = read("the target", &mut self.target).await?;
@@ -222,12 +222,6 @@ async fn check_right_to_alter(target: &mut Admin) -> Result<(), String> {
         Some(why) if why.code == ErrorCode::SecurityDisabled => Err(no_authorizer("the target")),
         Some(why) => Err(format!("the target: {}", why.message_or_default())),
     }
-}
-
-async fn cluster_id(source: &mut Admin) -> Result<Option<String>, String> {
-    let metadata = source.metadata(Some(&[])).await;
-    let metadata = metadata.map_err(|why| format!("the source: {why}"))?;
-    Ok(metadata.cluster_id)
 }
 
 /// The chosen groups that exist. They are listed only if the prefix of an ACL needs them.

@@ -11,7 +11,7 @@ use super::acls::AclCopier;
 use super::arguments::{SourceArgs, TargetArgs};
 use super::registry::Registry;
 use super::schemas::SchemaCopier;
-use super::scope::{Scope, ScopeReader};
+use super::scope::{Scope, ScopeReader, cluster_id, connect};
 use barnabas_admin::Mode;
 use barnabas_base::logging::warn;
 use barnabas_mirror::{CopiedTopics, MirrorHandle, Selection};
@@ -60,11 +60,14 @@ impl ExtraArgs {
         if let Some(url) = &self.registry {
             let source_url = self.source_registry.as_deref();
             let source_url = source_url.ok_or("--registry needs --source-registry")?;
-            let copier = SchemaCopier::connect(
-                Registry::new("the source's registry", source_url, &source.properties()?)?,
-                Registry::new("the target's registry", url, &target.properties()?)?,
-            );
-            let copier = copier.await?;
+            if source_url.trim_end_matches('/') == url.trim_end_matches('/') {
+                return Err("--source-registry and --registry are the same".to_owned());
+            }
+            let original =
+                Registry::new("the source's registry", source_url, &source.properties()?)?;
+            let copy = Registry::new("the target's registry", url, &target.properties()?)?;
+            check_side(&copy, source, target).await?;
+            let copier = SchemaCopier::connect(original, copy).await?;
             extras.schemas = Some((copier, ScopeReader::connect(target.options()?).await?));
         }
         if self.acls {
@@ -134,6 +137,28 @@ impl Extras {
         }
         Ok(remarks)
     }
+}
+
+/// Fails if the registry that is to be written belongs to the source.
+async fn check_side(
+    registry: &Registry,
+    source: &SourceArgs,
+    target: &TargetArgs,
+) -> Result<(), String> {
+    let Some(own) = registry.cluster_id().await? else {
+        return Ok(());
+    };
+    let mut source = connect("the source", source.options()?).await?;
+    let mut target = connect("the target", target.options()?).await?;
+    // Images and guides hand out the same cluster id, so that of the source alone proves nothing.
+    if cluster_id("the source", &mut source).await?.as_ref() == Some(&own)
+        && cluster_id("the target", &mut target).await?.as_ref() != Some(&own)
+    {
+        return Err(
+            "--registry names the registry of the source, and not that of the target".to_owned(),
+        );
+    }
+    Ok(())
 }
 
 async fn repeat(

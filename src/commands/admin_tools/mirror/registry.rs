@@ -59,6 +59,13 @@ impl Registry {
         Ok(Self { name, client })
     }
 
+    /// The id of the cluster that stores the schemas, if the registry tells it.
+    pub(super) async fn cluster_id(&self) -> Result<Option<String>, Failure> {
+        let metadata = self.find("/v1/metadata/id").await?.unwrap_or_default();
+        let id = metadata["scope"]["clusters"]["kafka-cluster"].as_str();
+        Ok(id.map(str::to_owned))
+    }
+
     /// All versions, with the soft-deleted ones. `earlier` saves requests to some registries.
     pub(super) async fn list(&self, earlier: &Listing) -> Result<Listing, Failure> {
         match self.list_in_pages().await {

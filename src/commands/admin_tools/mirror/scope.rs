@@ -56,6 +56,12 @@ pub(super) async fn connect(side: &str, options: ClusterOptions) -> Result<Admin
     Ok(Admin::new(cluster))
 }
 
+pub(super) async fn cluster_id(side: &str, admin: &mut Admin) -> Result<Option<String>, String> {
+    let metadata = admin.metadata(Some(&[])).await;
+    let metadata = metadata.map_err(|why| format!("{side}: {why}"))?;
+    Ok(metadata.cluster_id)
+}
+
 /// Fails with one line for each of the first problems.
 pub(super) fn fail_on(mut problems: Vec<String>) -> Result<(), String> {
     if problems.is_empty() {
