@@ -112,6 +112,42 @@ fn a_transaction_that_the_promotion_has_aborted_is_hidden_in_the_store_that_retu
 }
 
 #[test]
+fn what_an_earlier_reversal_has_given_up_does_not_return_after_a_later_one() {
+    skip_unless_barnabas!();
+    let stores = [Store::new(), Store::new()];
+    let [mut first, second] = stores.each_ref().map(|it| it.start_node(&[]));
+    let source = &mut Connection::open(&first);
+    let target = &mut Connection::open(&second);
+    create_with_remote_part(source);
+    let sites = Sites::new(&first.bootstrap(), &second.bootstrap());
+    let back = sites.reversed();
+    let mirror = sites.start(TIERED_COPIES);
+    wait_for_end(target, 10);
+    stop(&mirror);
+    write_lost(source, 2);
+    wait_for_offset(source, EARLIEST_LOCAL, 11);
+    sites.expect(FORCE, 0, &[]);
+    target.produce("t", -1, &[b"small", b"enough for one segment"]);
+    back.expect(REVERSE, 0, &["the offsets 10 to 11"]);
+    let mirror = back.start(TIERED_COPIES);
+    wait_for_end(source, 12);
+    back.promote();
+    stop(&mirror);
+    sites.expect(REVERSE, 0, &[]);
+
+    // The second fork, at 12, lies in a remote segment that begins at the first one.
+    sites.expect(FORCE, 0, &[]);
+    write_lost(source, 2);
+    wait_for_offset(source, EARLIEST_LOCAL, 13);
+    back.expect(REVERSE, 0, &["the offsets 12 to 13"]);
+    back.expect(FORCE, 0, &[]);
+    first.kill();
+    first.restart();
+    let_rounds_pass();
+    assert_log(&mut Connection::open(&first), 0..10);
+}
+
+#[test]
 fn followers_give_up_a_remote_tail_too_even_one_that_was_away() {
     skip_unless_barnabas!();
     let stores = [Store::new(), Store::new()];

@@ -105,14 +105,17 @@ impl Partition {
     }
 
     /// Whether a leader may continue its log after a remote segment that ends with this offset and
-    /// leader epoch. Not after one that a reversal has given up. Nor after any earlier one while a
-    /// mirror can copy its records: the log no longer shows whether it had replaced that segment.
+    /// leader epoch. A segment from before a reversal may have been given up by it, or replaced
+    /// earlier, which the shortened log no longer shows. So it counts only for an empty log, and
+    /// only once no mirror can copy its records.
     pub fn may_continue_after(&self, end_offset: i64, last_epoch: LeaderEpoch) -> bool {
         let role = self.leader_and_isr();
         let Some((mirror, fork)) = role.mirror.as_deref().zip(self.fork(&role)) else {
             return true;
         };
-        last_epoch >= mirror.link.first_epoch || (end_offset <= fork && !role.is_mirrored())
+        let is_empty = self.reader().log_start_offset() == self.reader().log_end_offset();
+        last_epoch >= mirror.link.first_epoch
+            || (is_empty && end_offset <= fork && !role.is_mirrored())
     }
 
     /// Whether the log still goes beyond its fork as it did before the link.
