@@ -251,7 +251,7 @@ impl Comparison {
         let finished = finished.filter(|it| it.is_in(None));
         let holes = log.holes(finished.clone()).into_iter();
         let mut found = Vec::from_iter(holes.map(|it| (it, Cause::Hole)));
-        let mut hidden = Vec::from_iter(finished.filter_map(|it| log.hidden(it)));
+        let mut hidden = Vec::from_iter(finished.filter_map(|it| log.lost(it)));
         hidden.sort_by_key(|it| it.start);
         for offsets in hidden {
             match found.last_mut() {

@@ -16,6 +16,8 @@ pub struct LogBounds {
     /// For each epoch that was asked for and that is not newer than the leader's: the newest epoch
     /// of the log up to it, and the offset at which that ends (OffsetForLeaderEpoch).
     pub epoch_ends: BTreeMap<i32, (i32, i64)>,
+    /// The leader epoch with which the log has become the copy of its former copy, if it has.
+    pub reversal_epoch: Option<i32>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -59,6 +61,14 @@ impl LogBounds {
         holes
     }
 
+    /// Like [`Self::hidden`], without the records that the reversal of a mirror has given up.
+    pub fn lost(&self, segment: &RemoteSegment) -> Option<Range<i64>> {
+        let is_given_up = self
+            .reversal_epoch
+            .is_some_and(|it| segment.last_epoch() < it);
+        self.hidden(segment).filter(|_| !is_given_up)
+    }
+
     /// The offsets of a segment that have not expired, but are not in this log.
     pub fn hidden(&self, segment: &RemoteSegment) -> Option<Range<i64>> {
         Some(self.agreed_end(segment).max(self.start)..segment.offsets.end)
@@ -79,6 +89,7 @@ mod tests {
             local_start: 20,
             end: 25,
             epoch_ends: BTreeMap::from([(1, (1, 12)), (2, (1, 12)), (3, (3, 25))]),
+            reversal_epoch: None,
         };
         let segments = [
             segment(1, 4..10, &[(1, 0)]),

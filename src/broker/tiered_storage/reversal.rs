@@ -36,15 +36,15 @@ impl TieredStorage {
             found => found?,
         };
         let history = self.history_until(partition, &cover, epoch, fork).await?;
-        let remote_tail = fork..partition.reader().local_start().0;
+        let kept_end = history.as_ref().map_or(0, |it| it.end_offset);
+        let remote_tail = kept_end..partition.reader().local_start().0;
         let replicas = &self.links.replicas;
         replicas
             .give_up_tail(partition, epoch, fork, history)
             .await?;
         for piece in cover.within(&remote_tail) {
             let object = objects::key(&name_of(partition), &piece.segment, LOG);
-            let from = piece.offsets.start.max(fork);
-            warn!(partition = %partition.name, from, to = piece.offsets.end, object, data_at_risk = true, "records that the source of the mirror lacks stay in remote storage until they expire");
+            warn!(partition = %partition.name, from = piece.offsets.start, to = piece.offsets.end, fork, object, data_at_risk = true, "the reversal of a mirror has given up a remote segment, which stays until it expires");
         }
         Ok(())
     }

@@ -14,7 +14,7 @@ use super::numbered::{
     write,
 };
 use super::reads::{EARLIEST, EARLIEST_LOCAL, fetch_some, wait_for_offset};
-use super::store::{Store, first_local_segment, let_rounds_pass};
+use super::store::{Store, expect_of, first_local_segment, let_rounds_pass};
 
 const TIERED_COPIES: &str = "--topics t --topic-config remote.storage.enable=true \
     --topic-config local.retention.bytes=1 --topic-config internal.segment.bytes=1024";
@@ -71,6 +71,8 @@ fn remote_records_are_copied_to_another_store_and_the_way_back_gives_up_a_remote
     let_rounds_pass();
     let source = &mut Connection::open(&first);
     assert_log(source, 3..10);
+    expect_of(&first, "tiered adopt", 0, &["There is nothing to adopt"]);
+    expect_of(&first, "tiered compare", 0, &[]);
     let _mirror = back.start(TIERED_COPIES);
     wait_for_offset(source, EARLIEST_LOCAL, 14);
     assert_log(source, 3..15);

@@ -69,7 +69,8 @@ async fn execute(reversal: &mut Reversal) -> Result<(), String> {
         if (reversal.topics.iter()).any(|it| it.is_tiered && !it.tails.is_empty()) {
             print_line(
                 "What is only in remote storage stays there until it expires. The logs of the \
-                 leaders name its objects.",
+                 leaders name its objects. A tiered partition also gives up the earlier records of the \
+                 same segment, so let the mirror catch up before you promote it.",
             );
         }
     }

@@ -203,7 +203,7 @@ async fn plan_partition(survey: &mut Survey, key: Key, found: Found) -> Result<A
     // The offsets of the log that no stored segment has, so that its leader cannot serve them.
     let unreadable = log.holes(stored.iter());
     // The listed segments with records that the log lacks.
-    let hidden = Vec::from_iter(stored.iter().filter(|it| log.hidden(it).is_some()).cloned());
+    let hidden = Vec::from_iter(stored.iter().filter(|it| log.lost(it).is_some()).cloned());
     let end = if found
         .segments
         .iter()

@@ -11,7 +11,7 @@ use super::report::{Presence, TopicReport};
 use barnabas_admin::configs::{Keys, Resource, ResourceType};
 use barnabas_admin::records::FetchLimits;
 use barnabas_admin::topics::Topic;
-use barnabas_admin::{Admin, Partition, Results};
+use barnabas_admin::{Admin, Attempts, Partition, Results};
 use barnabas_admin_tools::Access;
 use barnabas_base::TopicId;
 use barnabas_client::{
@@ -244,10 +244,14 @@ impl ClusterClient {
     pub(super) async fn local_starts(&mut self) -> Result<Logs, String> {
         let all = self.admin.metadata(None).await;
         let all = all.map_err(|why| format!("the topics cannot be described: {why}"))?;
+        let reversals = self.reversal_epochs().await;
         let mut logs = Logs::new();
         for topic in all.topics.iter().filter(|it| it.error.is_none()) {
             for it in &topic.partitions {
-                let bounds = it.leader.map(|_| LogBounds::default());
+                let bounds = it.leader.map(|_| LogBounds {
+                    reversal_epoch: reversals.get(&topic.name).copied(),
+                    ..LogBounds::default()
+                });
                 let log = Log {
                     topic: topic.name.clone(),
                     leader: it.leader.map_or(Target::Any, Target::Broker),
@@ -259,6 +263,21 @@ impl ClusterClient {
         self.read_bound(&mut logs, EARLIEST_LOCAL, |it| &mut it.local_start)
             .await?;
         Ok(logs)
+    }
+
+    /// The leader epochs with which topics have become the copies of their former copies. A broker of
+    /// a release without mirrors closes the connection.
+    async fn reversal_epochs(&mut self) -> BTreeMap<String, i32> {
+        let attempts = self.admin.set_attempts(Attempts::Single);
+        let mirrored = self.admin.describe_mirrors(Target::Any).await;
+        self.admin.set_attempts(attempts);
+        let reversed = mirrored
+            .into_iter()
+            .flatten()
+            .filter(|it| it.link.is_return());
+        reversed
+            .map(|it| (it.name, it.link.first_epoch.0))
+            .collect()
     }
 
     pub(super) async fn read_bounds(&mut self, logs: &mut Logs) -> Result<(), String> {
