@@ -22,7 +22,7 @@ use super::producers::{
     ActiveProducer, AppendDecision, AppendOrigin, EndTxnMarker, OpenTransaction, PRODUCER_BYTES,
     Producers, ProgressCheck, TransactionVerification, TransactionalWrite, VerificationGuard,
 };
-use super::read::{LogReader, SharedState};
+use super::read::{LogReader, SharedState, floor_segment};
 use super::record_ages::{self, RecordAges};
 use super::rejection::{ProducerFault, Rejection, RejectionReason};
 use super::segment::recent_batches::{PositionLimit, RecentBatches};
@@ -267,10 +267,11 @@ impl Log {
         self.producers.count()
     }
 
-    /// When the newest segment with records was last written; `None` if that is unknown.
-    pub fn last_write_ms(&self) -> Option<i64> {
-        let newest = self.segments.iter().rfind(|it| it.size() > 0)?;
-        newest.modified_ms().ok()
+    /// When the segment before that of `offset` was last written, which was no later than the record
+    /// at that offset. `None` if that is unknown.
+    pub fn write_ms_before(&self, offset: i64) -> Option<i64> {
+        let earlier = floor_segment(&self.segments, offset)?.checked_sub(1)?;
+        self.segments[earlier].modified_ms().ok()
     }
 
     pub fn has_producers(&self) -> bool {

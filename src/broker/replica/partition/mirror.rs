@@ -214,7 +214,7 @@ impl Partition {
         }
         let new = new.slice(..bytes_within_segment(&new));
         let has_gap = (end + 1..copies::OFFSET_MAX).contains(&append.log_start);
-        if !has_gap && self.may_lack_marker(log, &new) {
+        if !has_gap && self.may_lack_marker(log, role, &new) {
             return Err(MirrorFault::MissedMarker);
         }
         self.count_copies(&new);
@@ -250,7 +250,7 @@ impl Partition {
     /// Whether these batches may lack the marker of an open transaction, which would then end with the
     /// outcome of a later one. The source keeps a marker for `delete.retention.ms` after it has
     /// removed the records. So only a transaction that was copied at least so long ago is at risk.
-    fn may_lack_marker(&self, log: &Log, batches: &[u8]) -> bool {
+    fn may_lack_marker(&self, log: &Log, role: &LeaderAndIsr, batches: &[u8]) -> bool {
         let config = log.config();
         if !config.compact {
             return false;
@@ -260,10 +260,20 @@ impl Partition {
         let recent_from = self
             .copy_times
             .lock()
-            .get_or_insert_with(|| CopyTimes::since(log.last_write_ms().unwrap_or(now_ms)).into())
+            .get_or_insert_with(|| self.first_copy_times(log, role, now_ms).into())
             .note_append(end, now_ms, config.delete_retention_ms);
         let suspects = self.suspects(end, recent_from, batches);
         suspects.is_some_and(|it| it.are_among(&log.active_producers()))
+    }
+
+    /// A new leader does not know when its open transactions were copied, and assumes the earliest
+    /// possible time. Records outside of them do not matter.
+    fn first_copy_times(&self, log: &Log, role: &LeaderAndIsr, now_ms: i64) -> CopyTimes {
+        let Some(first_open) = self.reader().first_open_txn_offset() else {
+            return CopyTimes::since(now_ms);
+        };
+        let began_ms = role.mirror.as_ref().map(|it| it.link.began_ms);
+        CopyTimes::since(log.write_ms_before(first_open).max(began_ms).unwrap_or(0))
     }
 
     fn count_copies(&self, batches: &[u8]) {
