@@ -159,9 +159,9 @@ impl BatchBuilder {
         self.put_record(offset_delta, timestamp, key, value, (0, &[]));
     }
 
-    /// Copies a record with its headers. Its offset delta must be greater than the last one.
+    /// Copies a record with its headers. The offset deltas need not grow: as in Kafka, a leader does
+    /// not check those of an uncompressed batch, and compaction keeps them.
     pub fn append_record(&mut self, offset_delta: i32, timestamp: i64, record: &Record<'_>) {
-        debug_assert!(offset_delta > self.last_offset_delta, "offsets grow");
         let headers = (record.headers_count(), record.headers_bytes());
         self.put_record(offset_delta, timestamp, record.key, record.value, headers);
     }
