@@ -183,7 +183,40 @@ unsafe fn unmap_pages(block: *mut u8, size: usize) {
 
 #[cfg(test)]
 mod tests {
+    use std::thread;
+
+    use parking_lot::Mutex;
+
     use super::*;
+    use crate::random::TestRng;
+    use crate::testkit::stress_seeds;
+
+    #[test]
+    fn stress_gives_no_block_to_two_owners_when_threads_free_each_others() {
+        for seed in stress_seeds() {
+            let shelf = &[(); 16].map(|()| Mutex::new(Vec::new()));
+            thread::scope(|scope| {
+                for nth in 0..8 {
+                    let rng = TestRng(seed ^ (nth << 48));
+                    scope.spawn(move || with_block_cache(|| exchange_blocks(shelf, rng)));
+                }
+            });
+        }
+    }
+
+    /// Fills blocks with one byte each, and resizes or frees those that other threads have filled.
+    fn exchange_blocks(shelf: &[Mutex<Vec<u8>>], mut rng: TestRng) {
+        for mark in (0..=u8::MAX).cycle().take(5000) {
+            let mut any_length = || rng.next_below(10_000) >> rng.next_below(10);
+            let mut block = vec![mark; any_length()];
+            let new_length = any_length();
+            std::mem::swap(&mut block, &mut shelf[rng.next_below(shelf.len())].lock());
+            let found = block.first().copied().unwrap_or_default();
+            block.resize(new_length, found);
+            block.shrink_to_fit();
+            assert_eq!(block, vec![found; new_length]);
+        }
+    }
 
     #[test]
     fn a_block_larger_than_memory_can_be_allocated_and_used_at_both_ends() {

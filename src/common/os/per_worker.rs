@@ -160,7 +160,8 @@ mod tests {
     use std::collections::BTreeSet;
 
     use super::*;
-    use crate::testkit::on_worker;
+    use crate::random::TestRng;
+    use crate::testkit::{on_worker, stress_seeds};
 
     #[test]
     fn no_two_workers_share_a_cache_line() {
@@ -169,6 +170,49 @@ mod tests {
         let of_workers = (0..worker_count()).map(|worker| on_worker(worker, line));
         let lines: BTreeSet<_> = of_workers.chain([line()]).collect();
         assert_eq!(lines.len(), worker_count() + 1);
+    }
+
+    #[test]
+    fn stress_shows_no_reader_half_of_a_write() {
+        for seed in stress_seeds() {
+            let lock = &ReadMostly::new([0_usize; 2]);
+            let writes: usize = thread::scope(|scope| {
+                let threads = (0..12).map(|nth| {
+                    scope.spawn(move || {
+                        // The other threads share the first part of the lock.
+                        if nth < 8 {
+                            become_worker(nth % worker_count());
+                        }
+                        read_and_write(lock, TestRng(seed ^ ((nth as u64) << 48)))
+                    })
+                });
+                let threads = Vec::from_iter(threads);
+                threads.into_iter().map(|it| it.join().unwrap()).sum()
+            });
+            assert_eq!(*lock.read(), [writes; 2]);
+        }
+    }
+
+    /// Returns the number of writes, each of which adds one to both numbers.
+    fn read_and_write(lock: &ReadMostly<[usize; 2]>, mut rng: TestRng) -> usize {
+        let mut writes = 0;
+        for _ in 0..300 {
+            let writer = match rng.next_below(8) {
+                0 => Some(lock.write()),
+                1 => lock.try_write(),
+                _ => None,
+            };
+            if let Some(mut numbers) = writer {
+                numbers[0] += 1;
+                thread::yield_now();
+                numbers[1] += 1;
+                writes += 1;
+            } else {
+                let numbers = lock.try_read().unwrap_or_else(|| lock.read());
+                assert_eq!(numbers[0], numbers[1]);
+            }
+        }
+        writes
     }
 
     #[test]

@@ -47,3 +47,14 @@ pub fn on_worker<T: Send>(worker: usize, work: impl FnOnce() -> T + Send) -> T {
         running.join().unwrap()
     })
 }
+
+/// The seeds of a stress test: two fixed ones, or `BARNABAS_STRESS_SEEDS` new ones.
+#[cfg(test)]
+pub(crate) fn stress_seeds() -> impl Iterator<Item = u64> {
+    let count = std::env::var("BARNABAS_STRESS_SEEDS").map(|it| it.parse::<u64>().unwrap());
+    let seeds = count.map_or(0..2, |count| {
+        let first = crate::random::random_below(1 << 48);
+        first..first + count
+    });
+    seeds.inspect(|seed| println!("seed {seed}"))
+}

@@ -56,6 +56,11 @@ impl WorkerLoad {
         self.is_spread.0.load(Ordering::Relaxed)
     }
 
+    #[cfg(test)]
+    pub(super) fn set_spread(&self, is_spread: bool) {
+        self.is_spread.0.store(is_spread, Ordering::Relaxed);
+    }
+
     /// Adds what a worker has done since its last report.
     pub(super) fn report(&self, before: ThreadTimes, after: ThreadTimes) {
         let cpu = after.cpu.saturating_sub(before.cpu);

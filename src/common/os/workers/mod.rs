@@ -11,6 +11,8 @@
 
 mod idle_memory;
 mod load;
+#[cfg(test)]
+mod stress_test;
 mod task;
 
 use std::cell::RefCell;
@@ -22,7 +24,7 @@ use std::task::Context;
 use std::time::{Duration, Instant};
 
 use futures_util::future::BoxFuture;
-use parking_lot::Mutex;
+use parking_lot::{Mutex, MutexGuard};
 use tokio::runtime::{Handle, Runtime};
 use tokio::sync::Notify;
 use tokio_util::task::TaskTracker;
@@ -336,6 +338,10 @@ impl Worker {
         if state.time_in_poll() < BLOCKED_AFTER {
             return Ok(());
         }
+        self.replace_thread(state)
+    }
+
+    fn replace_thread(self: &Arc<Self>, mut state: MutexGuard<'_, WorkerState>) -> io::Result<()> {
         let runtime = Unstarted::new()?;
         let thread = WorkerThread::new(self.index, runtime.handle(), &state.thread.load);
 
