@@ -99,6 +99,8 @@ mod deleted_files_test;
 #[cfg(test)]
 mod epoch_file_test;
 #[cfg(test)]
+mod fuzz_targets_test;
+#[cfg(test)]
 mod log_test;
 #[cfg(test)]
 mod remote_part_test;

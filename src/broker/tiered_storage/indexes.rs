@@ -20,26 +20,26 @@ use barnabas_protocol::records::checksum::crc32c;
 pub(crate) const CHUNK_BYTES: usize = 4 << 20;
 
 message! {
-    struct StoredChunk {
+    pub(crate) struct StoredChunk {
         end_offset: i64,
         end_position: i64,
         max_timestamp_ms: i64,
         checksum: i32,
     }
 
-    struct StoredTransaction {
+    pub(crate) struct StoredTransaction {
         producer_id: i64,
         first_offset: i64,
         last_offset: i64,
         last_stable_offset: i64,
     }
 
-    struct StoredEpoch {
+    pub(crate) struct StoredEpoch {
         epoch: i32,
         start_offset: i64,
     }
 
-    struct StoredIndexes {
+    pub(crate) struct StoredIndexes {
         segment_id: Uuid,
         log_start_offset: i64,
         end_offset: i64,

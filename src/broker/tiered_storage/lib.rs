@@ -89,6 +89,8 @@ mod verification;
 #[cfg(test)]
 mod cover_test;
 #[cfg(test)]
+mod fuzz_targets_test;
+#[cfg(test)]
 mod plan_test;
 #[cfg(test)]
 mod testkit;

@@ -128,7 +128,7 @@ pub(crate) fn manifest(
 }
 
 /// Returns `None` unless this is a manifest of the segment that its key names.
-fn parse_manifest(key: &str, bytes: &[u8]) -> Option<RemoteSegment> {
+pub(crate) fn parse_manifest(key: &str, bytes: &[u8]) -> Option<RemoteSegment> {
     let name = parse_key(key)?;
     let fields = serde_json::from_slice::<Value>(bytes).ok()?;
     let small = |value: &Value| i32::try_from(value.as_i64()?).ok();

@@ -64,6 +64,8 @@ mod describe_test;
 pub mod encoding;
 mod error;
 pub mod foreign;
+#[cfg(test)]
+mod fuzz_targets_test;
 pub mod group;
 pub mod group_limits;
 pub mod invalid_values;

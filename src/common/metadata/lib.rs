@@ -19,6 +19,8 @@
 pub mod announcements;
 pub mod bootstrap;
 pub mod claims;
+#[cfg(test)]
+mod fuzz_targets_test;
 pub mod image;
 pub mod mirrors;
 pub mod names;

@@ -11,6 +11,8 @@ pub mod container;
 pub mod disk;
 pub mod disk_watch;
 pub mod file_system;
+#[cfg(any(test, feature = "sim"))]
+pub mod fuzz_target;
 pub mod helper_threads;
 pub mod job_thread;
 pub mod limits;

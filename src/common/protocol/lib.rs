@@ -37,6 +37,8 @@ pub mod error;
 pub mod fetch;
 pub mod follower_fetch;
 pub mod frame;
+#[cfg(test)]
+mod fuzz_targets_test;
 pub mod header;
 pub mod inspect;
 pub mod layout;

@@ -31,6 +31,8 @@ pub mod shown;
 #[cfg(test)]
 mod encode_test;
 #[cfg(test)]
+mod fuzz_targets_test;
+#[cfg(test)]
 mod hostile_test;
 #[cfg(test)]
 mod round_trip_test;

@@ -27,6 +27,8 @@ mod stored;
 mod table;
 
 #[cfg(test)]
+mod fuzz_targets_test;
+#[cfg(test)]
 mod routes_test;
 
 pub(crate) use self::call::{Done, Environment, Permissions, topic_of};

@@ -10,9 +10,9 @@ use barnabas_security::acl::Operation;
 use barnabas_security::authorizer::Denial;
 
 #[derive(Default)]
-struct Story {
+pub(super) struct Story {
     state: State,
-    log: Vec<Record>,
+    pub(super) log: Vec<Record>,
     /// The only topic on which the caller has permissions.
     only_topic: Option<&'static str>,
 }
@@ -34,7 +34,7 @@ impl Permissions for Story {
 
 impl Story {
     /// Returns the body, or the error code. Apostrophes stand for quotes.
-    fn call(&mut self, line: &str) -> String {
+    pub(super) fn call(&mut self, line: &str) -> String {
         let mut parts = line.splitn(3, ' ').map(|it| it.replace('\'', "\""));
         let mut next = || parts.next().unwrap_or_default();
         let request = Request {
@@ -65,9 +65,7 @@ impl Story {
     #[track_caller]
     fn plays(&mut self, script: &str) {
         for line in script.lines().map(str::trim).filter(|it| !it.is_empty()) {
-            let line = SCHEMAS.iter().fold(line.to_owned(), |line, (name, text)| {
-                line.replace(name, &Json::from(text.replace('\'', "\"")).to_string())
-            });
+            let line = with_schemas(line);
             let (request, expected) = line
                 .split_once(" => ")
                 .or_else(|| line.split_once(" ~> "))
@@ -77,6 +75,12 @@ impl Story {
                 response == expected || (line.contains(" ~> ") && response.contains(expected));
             assert!(fits, "{line}\ngot {response}");
         }
+        self.reloads();
+    }
+
+    /// Compacts the log and loads it again, which must change nothing.
+    #[track_caller]
+    pub(super) fn reloads(&mut self) {
         let view = |it: &mut Self| {
             let paths = ["/schemas?deleted=true", "/config", "/mode"];
             (
@@ -101,6 +105,13 @@ impl Story {
         self.log.iter().for_each(|it| self.state.apply(it).unwrap());
         assert_eq!(view(self), before);
     }
+}
+
+/// Replaces the names of [`SCHEMAS`] by their texts.
+pub(super) fn with_schemas(line: &str) -> String {
+    SCHEMAS.iter().fold(line.to_owned(), |line, (name, text)| {
+        line.replace(name, &Json::from(text.replace('\'', "\"")).to_string())
+    })
 }
 
 const SCHEMAS: [(&str, &str); 9] = [

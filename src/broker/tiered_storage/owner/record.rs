@@ -98,7 +98,7 @@ impl Owner {
         }
     }
 
-    pub(super) fn parse(bytes: &[u8]) -> Option<Self> {
+    pub(crate) fn parse(bytes: &[u8]) -> Option<Self> {
         let fields: Value = serde_json::from_slice(bytes).ok()?;
         let usage = match fields.get("mark") {
             None => Usage::Unknown,

@@ -16,6 +16,8 @@
 pub mod credentials;
 #[cfg(test)]
 mod exchange_test;
+#[cfg(test)]
+mod fuzz_targets_test;
 mod header;
 mod invented_salt;
 pub mod java;

@@ -38,6 +38,8 @@ pub(crate) mod error;
 pub(crate) mod expiry;
 pub mod failure;
 mod former_trust;
+#[cfg(test)]
+mod fuzz_targets_test;
 mod host;
 mod identity;
 mod jks;

@@ -12,6 +12,11 @@ pub fn random_body(key: i16, version: i16, seed: u64) -> Vec<u8> {
     )
 }
 
+/// The key and the version of each layout.
+pub fn all_versions() -> impl Iterator<Item = (i16, i16)> {
+    (0..100).flat_map(|key| layouts_of(key).into_iter().map(move |it| (key, it.version)))
+}
+
 /// The linear congruential generator of Knuth's MMIX.
 struct Random(u64);
 

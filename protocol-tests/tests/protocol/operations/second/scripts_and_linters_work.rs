@@ -158,6 +158,8 @@ fn scripts_accept_their_documented_options() {
         ("fuzz 60", 0, "BARNABAS_FUZZ_SECONDS=60"),
         ("fuzz 60", 0, "BARNABAS_FUZZ_SEED="),
         ("fuzz long", 2, "a number of seconds"),
+        ("fuzz-targets --help", 0, "scripts/fuzz-targets 60"),
+        ("fuzz-targets long", 2, "a number of seconds"),
         ("group-scale --help", 0, "--brokers"),
         (
             "group-scale --members 5 --partitions 5 --session-ms 6000 --protocols eager --brokers nobody",
