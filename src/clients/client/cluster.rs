@@ -512,7 +512,8 @@ fn advice(error: &ClientError, node_id: i32) -> &'static str {
             ". Correct security.protocol in the file of --command-config"
         }
         (ClientError::NotConnected { .. } | ClientError::TimedOut { .. }, BOOTSTRAP_ID) => {
-            ". Check the address, and that the node runs"
+            ". Pass the address of a running node with --bootstrap-server, or with the option that \
+             has named this one"
         }
         (ClientError::NotConnected { .. }, _) => {
             ". If it runs, its advertised.listeners must name an address that this machine reaches"
