@@ -7,6 +7,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use openraft::network::{RPCOption, RaftNetwork, RaftNetworkFactory};
+use openraft::raft::AppendEntriesRequest;
 use parking_lot::Mutex;
 use tokio::sync::watch;
 
@@ -21,7 +23,7 @@ use barnabas_protocol::records::checksum::crc32c;
 use barnabas_state_machine::journal::Journal;
 
 use super::quorum_test::option_record;
-use super::rpc::peers::{RequestError, ResponseFuture, VoterTransport, decode_response};
+use super::rpc::peers::{Peers, RequestError, ResponseFuture, VoterTransport, decode_response};
 use super::rpc::rejection::RejectedRequest;
 use super::rpc::wire::{
     self, AppendBatchesRequest, AppendBatchesResponse, EntryPosition, FragmentRequest,
@@ -29,6 +31,7 @@ use super::rpc::wire::{
     RequestHeader, VoteState, VoterRequest,
 };
 use super::storage::control;
+use super::storage::members::Member;
 use super::storage::snapshot::{self, SnapshotContent, SnapshotHeader, SnapshotId};
 use super::storage::voter_state::VoterFile;
 use super::{Quorum, Settings};
@@ -387,6 +390,43 @@ async fn a_voter_with_an_older_disk_stops_to_vote_when_the_leader_shows_that() {
         assert!(!voters.gets_vote(2, second_batch()).await);
         voters.stop(1).await;
     }
+}
+
+/// Keeps the header of each request, and responds to none.
+#[derive(Default)]
+struct SentHeaders(Mutex<Vec<RequestHeader>>);
+
+impl VoterTransport for SentHeaders {
+    fn send_request(&self, _: NodeId, message: Bytes, _: Duration) -> ResponseFuture {
+        let request = VoterRequest::decode(&message).unwrap();
+        self.0.lock().push(request.header().clone());
+        Box::pin(async { Err(RequestError::failed("it does not run")) })
+    }
+
+    fn disconnect(&self, _: NodeId) {}
+}
+
+#[tokio::test]
+async fn a_late_append_for_a_removed_voter_still_names_its_directory() {
+    let dir = TempDir::new();
+    let voters = LocalTransport::default();
+    voters.start_first_voter(dir.path(), 0, 0).await;
+    let sent = Arc::new(SentHeaders::default());
+    let mut peers = Peers::new(sent.clone(), voters.running.lock()[&1].shared.clone());
+
+    // The log has no voter 4, as after its removal.
+    let former = Member::new(Uuid([7; 16]), Vec::new());
+    let mut client = peers.new_client(4, &former).await;
+    let heartbeat = AppendEntriesRequest {
+        vote: VoteState::in_epoch(1).to_raft_vote(),
+        prev_log_id: None,
+        entries: Vec::new(),
+        leader_commit: None,
+    };
+    let response = client.append_entries(heartbeat, RPCOption::new(Duration::MAX));
+    assert!(response.await.is_err());
+    assert_eq!(sent.0.lock()[0].recorded_directory, former.directory);
+    voters.stop(1).await;
 }
 
 #[tokio::test]

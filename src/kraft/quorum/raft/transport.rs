@@ -39,13 +39,14 @@ impl From<RequestError> for Unreachable {
 impl RaftNetworkFactory<RaftTypes> for Peers {
     type Network = VoterClient;
 
-    async fn new_client(&mut self, target: i32, _node: &Member) -> VoterClient {
+    async fn new_client(&mut self, target: i32, member: &Member) -> VoterClient {
         let peers = self.clone();
         let voter = NodeId(target);
         VoterClient {
             returns: peers.returns.subscribe(),
             retry_delay: Duration::ZERO,
             backoff: append_backoff(&peers),
+            recorded_directory: member.directory,
             directory: peers.recent_directory(voter),
             acknowledged_offset: 0,
             accepts_fragments: None,
@@ -71,6 +72,13 @@ pub(crate) struct VoterClient {
     backoff: Backoff,
     /// Signals that a voter seems to be back, which ends the delay before the next append.
     returns: watch::Receiver<()>,
+    /// The voter's directory id in the set of voters for which this client was made.
+    ///
+    /// openraft does not wait for the client of a removed voter to end, so that can still send a
+    /// request after a new disk has joined under the same id. Only this id makes the new disk refuse
+    /// it. Otherwise it would take the next two fields for proof that it has lost records, and stop
+    /// voting.
+    recorded_directory: Uuid,
     /// The directory id in the voter's last response. It is sent back with every request, like
     /// `acknowledged_offset`, so that a voter notices when it was restarted with another or an
     /// older disk.
@@ -93,7 +101,10 @@ impl VoterClient {
     }
 
     fn header(&self) -> RequestHeader {
-        self.peers.header(self.voter, self.directory)
+        RequestHeader {
+            recorded_directory: self.recorded_directory,
+            ..self.peers.header(self.voter, self.directory)
+        }
     }
 
     /// An append without batches and log positions.
