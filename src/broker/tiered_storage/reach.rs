@@ -5,6 +5,8 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 
 use crate::list::state::RemoteSegment;
+use barnabas_base::LeaderEpoch;
+use barnabas_protocol::mirror::Fork;
 
 /// A log as its leader describes it.
 #[derive(Clone, Debug, Default)]
@@ -16,8 +18,8 @@ pub struct LogBounds {
     /// For each epoch that was asked for and that is not newer than the leader's: the newest epoch
     /// of the log up to it, and the offset at which that ends (OffsetForLeaderEpoch).
     pub epoch_ends: BTreeMap<i32, (i32, i64)>,
-    /// The leader epoch with which the log has become the copy of its former copy, if it has.
-    pub reversal_epoch: Option<i32>,
+    /// Where the log was cut each time that it became the copy of its former copy.
+    pub forks: Vec<Fork>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -63,9 +65,9 @@ impl LogBounds {
 
     /// Like [`Self::hidden`], without the records that the reversal of a mirror has given up.
     pub fn lost(&self, segment: &RemoteSegment) -> Option<Range<i64>> {
-        let is_given_up = self
-            .reversal_epoch
-            .is_some_and(|it| segment.last_epoch() < it);
+        let last_epoch = LeaderEpoch(segment.last_epoch());
+        let mut forks = self.forks.iter();
+        let is_given_up = forks.any(|it| it.gives_up(segment.offsets.end, last_epoch));
         self.hidden(segment).filter(|_| !is_given_up)
     }
 
@@ -89,7 +91,7 @@ mod tests {
             local_start: 20,
             end: 25,
             epoch_ends: BTreeMap::from([(1, (1, 12)), (2, (1, 12)), (3, (3, 25))]),
-            reversal_epoch: None,
+            forks: Vec::new(),
         };
         let segments = [
             segment(1, 4..10, &[(1, 0)]),
@@ -99,5 +101,22 @@ mod tests {
         assert_eq!(log.holes(segments.iter().map(|it| &**it)), [2..4, 12..16]);
         let hidden = segments.each_ref().map(|it| log.hidden(it));
         assert_eq!(hidden, [None, Some(12..18), None]);
+    }
+
+    #[test]
+    fn a_reversal_accounts_only_for_the_segments_beyond_its_fork() {
+        // A replica that ended at 4 was elected after a reversal had cut the log at 12.
+        let log = LogBounds {
+            epoch_ends: BTreeMap::from([(1, (1, 4))]),
+            forks: vec![Fork {
+                partition: 0,
+                epoch: LeaderEpoch(3),
+                offset: 12,
+            }],
+            ..LogBounds::default()
+        };
+        assert_eq!(log.lost(&segment(1, 4..10, &[(1, 0)])), Some(4..10));
+        assert_eq!(log.lost(&segment(2, 10..18, &[(1, 0)])), None);
+        assert_eq!(log.lost(&segment(3, 10..18, &[(3, 10)])), Some(10..18));
     }
 }

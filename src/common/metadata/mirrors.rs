@@ -12,7 +12,7 @@ use crate::image::configs::{Configs, Resource, ResourceType};
 use crate::names::CLUSTER_METADATA_TOPIC;
 use crate::record::{ConfigRecord, Record};
 use barnabas_base::{LeaderEpoch, TopicId};
-use barnabas_protocol::mirror::{Link, LinkState, Source};
+use barnabas_protocol::mirror::{Fork, Link, LinkState, Source};
 
 /// The name of a link is this and the id of its topic. That of a fork continues with a dot and the
 /// index of its partition.
@@ -34,9 +34,14 @@ pub fn link_record(topic: TopicId, link: &Link) -> Record {
 }
 
 /// Stores the first offset that a partition gives up when it becomes the copy of its former copy.
-pub fn fork_record(topic: TopicId, partition: i32, fork: i64) -> Record {
-    let name = format!("{}.{partition}", link_name(topic));
-    record(name, Some(fork.to_string())).into()
+/// Its epoch is the first one of the link. The `earlier` forks follow as `EPOCH:OFFSET`, since the
+/// segments that they have given up stay in remote storage.
+pub fn fork_record(topic: TopicId, fork: Fork, earlier: &[Fork]) -> Record {
+    let name = format!("{}.{}", link_name(topic), fork.partition);
+    // The new fork gives up all that an earlier one with a higher offset has.
+    let earlier = earlier.iter().filter(|it| it.offset < fork.offset);
+    let earlier = String::from_iter(earlier.map(|it| format!(" {}:{}", it.epoch.0, it.offset)));
+    record(name, Some(format!("{}{earlier}", fork.offset))).into()
 }
 
 /// The link that a record stores, with the id of its topic.
@@ -57,10 +62,13 @@ impl MetadataImage {
         options.filter_map(|(id, value)| Some((TopicId(id.parse().ok()?), parse_link(value)?)))
     }
 
-    /// The forks of a topic by partition; see [`fork_record`].
-    pub fn mirror_forks(&self, topic: TopicId) -> BTreeMap<i32, i64> {
+    /// The forks of each partition of a topic with this link, the latest first; see [`fork_record`].
+    pub fn mirror_forks(&self, topic: TopicId, link: &Link) -> BTreeMap<i32, Vec<Fork>> {
         let options = options_from(&self.configs, format!("{}.", link_name(topic)));
-        let forks = options.filter_map(|(index, fork)| index.parse().ok().zip(fork.parse().ok()));
+        let forks = options.filter_map(|(index, value)| {
+            let partition = index.parse().ok()?;
+            Some((partition, parse_forks(partition, link, value)?))
+        });
         forks.collect()
     }
 }
@@ -104,6 +112,21 @@ fn parse_link(value: &str) -> Option<Link> {
             cluster_id: fields.next()?.to_owned(),
         },
     })
+}
+
+fn parse_forks(partition: i32, link: &Link, value: &str) -> Option<Vec<Fork>> {
+    let forks = value.split(' ').map(|word| {
+        let (epoch, offset) = match word.split_once(':') {
+            Some((epoch, offset)) => (LeaderEpoch(epoch.parse().ok()?), offset),
+            None => (link.first_epoch, word),
+        };
+        Some(Fork {
+            partition,
+            epoch,
+            offset: offset.parse().ok()?,
+        })
+    });
+    forks.collect()
 }
 
 fn record(name: String, value: Option<String>) -> ConfigRecord {
@@ -164,7 +187,9 @@ mod tests {
             image
                 .replay(&TopicRecord { name, topic_id }.into())
                 .unwrap();
-            image.replay(&fork_record(topic_id, 10, 77)).unwrap();
+            image
+                .replay(&fork_record(topic_id, fork(4, 77), &[]))
+                .unwrap();
             image.replay(&link_record(topic_id, &link)).unwrap();
         }
         assert_eq!(image.mirror_link(deleted).as_ref(), Some(&link));
@@ -172,8 +197,34 @@ mod tests {
         let removal = RemoveTopicRecord { topic_id: deleted };
         image.replay(&removal.into()).unwrap();
         assert_eq!(image.mirror_link(deleted), None);
-        assert_eq!(image.mirror_forks(deleted), [].into());
+        assert_eq!(image.mirror_forks(deleted, &link), [].into());
+        assert_eq!(
+            image.mirror_forks(kept, &link),
+            [(10, vec![fork(4, 77)])].into()
+        );
         assert_eq!(Vec::from_iter(image.mirror_links()), [(kept, link)]);
-        assert_eq!(image.mirror_forks(kept), [(10, 77)].into());
+    }
+
+    fn fork(epoch: i32, offset: i64) -> Fork {
+        Fork {
+            partition: 10,
+            epoch: LeaderEpoch(epoch),
+            offset,
+        }
+    }
+
+    #[test]
+    fn a_fork_is_stored_with_the_earlier_ones_below_it() {
+        let topic = TopicId(Uuid([2; 16]));
+        let name = "barnabas.mirror.AgICAgICAgICAgICAgICAg.10".to_owned();
+        let stored = record(name, Some("77 3:50".to_owned()));
+        let earlier = [fork(6, 90), fork(3, 50)];
+        assert_eq!(fork_record(topic, fork(9, 77), &earlier), stored.into());
+        let link = Link {
+            first_epoch: LeaderEpoch(9),
+            ..Link::default()
+        };
+        let parsed = parse_forks(10, &link, "77 3:50");
+        assert_eq!(parsed, Some(vec![fork(9, 77), fork(3, 50)]));
     }
 }

@@ -88,6 +88,16 @@ message! {
         stop_epoch: LeaderEpoch = LeaderEpoch(-1),
     }
 
+    /// Where a change of the direction has cut a partition.
+    #[derive(Copy, Eq)]
+    pub struct Fork {
+        partition: i32,
+        // The leader epoch with which the reversed link began.
+        epoch: LeaderEpoch = LeaderEpoch(-1),
+        // The first offset that the partition has given up.
+        offset: i64,
+    }
+
     /// The result for one item of a request.
     pub struct Verdict {
         error_code: i16,
@@ -210,6 +220,16 @@ message! {
         report: Report,
         // -1 if this process has got no report.
         report_age_ms: i64 = -1,
+    } tagged {
+        // The forks of its reversals.
+        0 forks: Vec<Fork>,
+    }
+}
+
+impl Fork {
+    /// Whether the partition has given up a remote segment that ends with this offset and epoch.
+    pub fn gives_up(&self, end_offset: i64, last_epoch: LeaderEpoch) -> bool {
+        last_epoch < self.epoch && end_offset > self.offset
     }
 }
 

@@ -12,7 +12,7 @@ use barnabas_metadata::image::topics::{Topic, UNCLEAN_ELECTIONS_MAX};
 use barnabas_metadata::mirrors::{fork_record, link_record};
 use barnabas_metadata::record::{Record, UncleanElection};
 use barnabas_protocol::error::{ErrorCode, Refusal};
-use barnabas_protocol::mirror::{Link, LinkAction, LinkChange, LinkState};
+use barnabas_protocol::mirror::{Fork, Link, LinkAction, LinkChange, LinkState};
 
 use super::decision::{ControllerResult, Decision, MAX_RECORDS, too_many_records};
 use super::requests::{AlterMirrors, RegisterBroker};
@@ -104,6 +104,8 @@ impl ControllerState {
             }
         };
         let is_return = change.action == LinkAction::Return;
+        let former_link = self.image.mirror_link(topic.id).unwrap_or_default();
+        let mut earlier_forks = self.image.mirror_forks(topic.id, &former_link);
         let mut records = vec![link_record(topic.id, &link)];
         for (nth, (&index, partition)) in topic.partitions.iter().enumerate() {
             // A PartitionChangeRecord could only add one to the epoch.
@@ -111,7 +113,13 @@ impl ControllerState {
             record.leader_epoch = epoch;
             record.partition_epoch.0 += 1;
             if is_return {
-                records.push(fork_record(topic.id, index, change.forks[nth]));
+                let fork = Fork {
+                    partition: index,
+                    epoch,
+                    offset: change.forks[nth],
+                };
+                let earlier = earlier_forks.remove(&index).unwrap_or_default();
+                records.push(fork_record(topic.id, fork, &earlier));
                 // The log loses committed records. Followers, groups, share partitions and the
                 // backup deal with that as they do after an unclean election.
                 let elections = &mut record.unclean_elections;

@@ -18,7 +18,7 @@ use barnabas_log::producers::AppendOrigin;
 use barnabas_log::read::{LookupResult, ReadRange};
 use barnabas_metadata::image::MetadataImage;
 use barnabas_os::clock;
-use barnabas_protocol::mirror::{Append, Fingerprint, Link, LinkState, Position};
+use barnabas_protocol::mirror::{Append, Fingerprint, Fork, Link, LinkState, Position};
 use barnabas_protocol::records::any_batch::AnyBatches;
 use barnabas_protocol::records::copies::{self, ProducerMap};
 
@@ -28,7 +28,7 @@ const LOGGER: &str = "barnabas::replica::partition::mirror";
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct MirrorConfig {
     link: Link,
-    forks: BTreeMap<i32, i64>,
+    forks: BTreeMap<i32, Vec<Fork>>,
 }
 
 /// Why a leader has not taken the batches of a mirror.
@@ -56,7 +56,7 @@ impl MirrorConfig {
     pub(super) fn of(image: &MetadataImage, topic: &str) -> Option<Arc<Self>> {
         let id = image.topics.topic_id(topic)?;
         let link = image.mirror_link(id)?;
-        let forks = image.mirror_forks(id);
+        let forks = image.mirror_forks(id, &link);
         Some(Arc::new(Self { link, forks }))
     }
 
@@ -101,21 +101,24 @@ impl Partition {
     /// The first offset that this partition has given up to become the copy of its former copy.
     pub(crate) fn fork(&self, role: &LeaderAndIsr) -> Option<i64> {
         let mirror = role.mirror.as_deref()?;
-        mirror.forks.get(&self.name.partition).copied()
+        Some(mirror.forks.get(&self.name.partition)?.first()?.offset)
     }
 
     /// Whether a leader may continue its log after a remote segment that ends with this offset and
-    /// leader epoch. A segment from before a reversal may have been given up by it, or replaced
-    /// earlier, which the shortened log no longer shows. So it counts only for an empty log, and
-    /// only once no mirror can copy its records.
+    /// leader epoch. It never does after one that a reversal has given up. Another segment from before
+    /// a reversal may have been replaced after an unclean election, which the shortened log no longer
+    /// shows. So it counts only for an empty log, and only once no mirror can copy its records.
     pub fn may_continue_after(&self, end_offset: i64, last_epoch: LeaderEpoch) -> bool {
         let role = self.leader_and_isr();
-        let Some((mirror, fork)) = role.mirror.as_deref().zip(self.fork(&role)) else {
+        let Some(mirror) = role.mirror.as_deref() else {
             return true;
         };
+        let Some(forks) = mirror.forks.get(&self.name.partition) else {
+            return true;
+        };
+        let is_given_up = forks.iter().any(|it| it.gives_up(end_offset, last_epoch));
         let is_empty = self.reader().log_start_offset() == self.reader().log_end_offset();
-        last_epoch >= mirror.link.first_epoch
-            || (is_empty && end_offset <= fork && !role.is_mirrored())
+        last_epoch >= mirror.link.first_epoch || (is_empty && !is_given_up && !role.is_mirrored())
     }
 
     /// Whether the log still goes beyond its fork as it did before the link.

@@ -22,6 +22,7 @@ use barnabas_metadata::names::REMOTE_LOG_METADATA_TOPIC as LIST;
 use barnabas_metadata::restores::REHEARSAL_LIST_ID;
 use barnabas_os::clock;
 use barnabas_protocol::error::{ErrorCode, Refusal};
+use barnabas_protocol::mirror::Fork;
 use barnabas_protocol::records::any_batch::AnyBatches;
 use barnabas_tiered_storage::comparison::{TopicComparison, WholeList};
 use barnabas_tiered_storage::list::batch_of;
@@ -244,12 +245,14 @@ impl ClusterClient {
     pub(super) async fn local_starts(&mut self) -> Result<Logs, String> {
         let all = self.admin.metadata(None).await;
         let all = all.map_err(|why| format!("the topics cannot be described: {why}"))?;
-        let reversals = self.reversal_epochs().await;
+        let mut forks = self.forks().await;
         let mut logs = Logs::new();
         for topic in all.topics.iter().filter(|it| it.error.is_none()) {
             for it in &topic.partitions {
                 let bounds = it.leader.map(|_| LogBounds {
-                    reversal_epoch: reversals.get(&topic.name).copied(),
+                    forks: forks
+                        .remove(&(topic.name.clone(), it.index))
+                        .unwrap_or_default(),
                     ..LogBounds::default()
                 });
                 let log = Log {
@@ -265,19 +268,20 @@ impl ClusterClient {
         Ok(logs)
     }
 
-    /// The leader epochs with which topics have become the copies of their former copies. A broker of
-    /// a release without mirrors closes the connection.
-    async fn reversal_epochs(&mut self) -> BTreeMap<String, i32> {
+    /// Where the reversals of mirrors have cut partitions. A broker of a release without mirrors closes
+    /// the connection.
+    async fn forks(&mut self) -> BTreeMap<(String, i32), Vec<Fork>> {
         let attempts = self.admin.set_attempts(Attempts::Single);
         let mirrored = self.admin.describe_mirrors(Target::Any).await;
         self.admin.set_attempts(attempts);
-        let reversed = mirrored
-            .into_iter()
-            .flatten()
-            .filter(|it| it.link.is_return());
-        reversed
-            .map(|it| (it.name, it.link.first_epoch.0))
-            .collect()
+        let mut forks: BTreeMap<_, Vec<_>> = BTreeMap::new();
+        for topic in mirrored.into_iter().flatten() {
+            for fork in topic.forks {
+                let partition = (topic.name.clone(), fork.partition);
+                forks.entry(partition).or_default().push(fork);
+            }
+        }
+        forks
     }
 
     pub(super) async fn read_bounds(&mut self, logs: &mut Logs) -> Result<(), String> {

@@ -44,6 +44,11 @@ impl MirrorReports {
             let mut described = MirroredTopic {
                 name: topic.name.to_string(),
                 id,
+                forks: image
+                    .mirror_forks(id, &link)
+                    .into_values()
+                    .flatten()
+                    .collect(),
                 link,
                 ..MirroredTopic::default()
             };
