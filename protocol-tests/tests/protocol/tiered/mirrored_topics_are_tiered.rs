@@ -1,5 +1,7 @@
 //! The mirror between two clusters with tiered storage.
 
+use std::fs;
+
 use protocol_tests::cluster::Cluster;
 use protocol_tests::log_dirs::{files_below, utf8};
 use protocol_tests::mirror::{Sites, stop};
@@ -57,6 +59,8 @@ fn remote_records_are_copied_to_another_store_and_the_way_back_gives_up_a_remote
     sites.expect(FORCE, 0, &[]);
     write(target, 10..15);
     let back = sites.reversed();
+    let plan = "reverse --all --source-server SOURCE";
+    back.expect(plan, 0, &["can also give up earlier records"]);
     let words = ["the offsets 10 to 12 (3) never reached", "remote storage"];
     back.expect(REVERSE, 0, &words);
     let files = files_below(&first.log_dir());
@@ -144,6 +148,18 @@ fn what_an_earlier_reversal_has_given_up_does_not_return_after_a_later_one() {
     back.expect(REVERSE, 0, &["the offsets 12 to 13"]);
     back.expect(FORCE, 0, &[]);
     first.kill();
+    first.restart();
+    let_rounds_pass();
+    assert_log(&mut Connection::open(&first), 0..10);
+    expect_of(&first, "tiered compare", 0, &[]);
+
+    // An empty log continues after the best segment that neither reversal has given up.
+    first.kill();
+    let files = files_below(&first.log_dir().join("t-0"));
+    let of_log = files
+        .iter()
+        .filter(|it| !it.ends_with("partition.metadata"));
+    of_log.for_each(|it| fs::remove_file(it).unwrap());
     first.restart();
     let_rounds_pass();
     assert_log(&mut Connection::open(&first), 0..10);

@@ -69,8 +69,7 @@ async fn execute(reversal: &mut Reversal) -> Result<(), String> {
         if (reversal.topics.iter()).any(|it| it.is_tiered && !it.tails.is_empty()) {
             print_line(
                 "What is only in remote storage stays there until it expires. The logs of the \
-                 leaders name its objects. A tiered partition also gives up the earlier records of the \
-                 same segment, so let the mirror catch up before you promote it.",
+                 leaders name its objects.",
             );
         }
     }
@@ -86,8 +85,14 @@ fn describe(topic: &ReversedTopic) -> String {
         .tails
         .iter()
         .map(|it| format!("\n  {}", describe_tail(it)));
+    let of_tiers = if topic.is_tiered {
+        "\n  The topic is tiered, so a partition can also give up earlier records: those of the same \
+         remote segment, and of aborted transactions. Let the mirror catch up before you promote it."
+    } else {
+        ""
+    };
     format!(
-        "{name}: these records are set aside.{}",
+        "{name}: these records are set aside.{}{of_tiers}",
         String::from_iter(tails)
     )
 }
