@@ -48,6 +48,11 @@ impl Sites {
         mirror
     }
 
+    /// Starts a subcommand, whose arguments are those of [`Self::expect`].
+    pub fn launch_subcommand(&self, arguments: &str) -> RunningProgram {
+        RunningProgram::start("barnabas mirror", &mut self.command(arguments))
+    }
+
     /// Runs `barnabas mirror` to its end, and returns all its output. SOURCE in the arguments stands
     /// for the address of the source. Fails unless the exit code is `code` and the output has `words`.
     #[track_caller]

@@ -39,6 +39,7 @@ impl Mirrors {
             replication_factor: None,
             topic_options: Vec::new(),
             bytes_per_second: sim::pick(&[None, None, None, Some(5000)]),
+            waits_for_acls: false,
             interval: sim::millis(300..=1000),
         };
         let ids = (first_host..).take(sim::pick(&[1, 1, 2]));

@@ -127,7 +127,7 @@ fn plan(copies: &mut Copies, broker: i32, parcels: Vec<Parcel>) -> Round {
     let mut parcels = BTreeMap::from_iter(parcels.into_iter().map(|it| (it.key, it)));
     let mut round = Round::default();
     let mut positions = 0;
-    for (id, topic) in copies.topics.iter_mut().filter(|it| it.1.stop.is_none()) {
+    for (id, topic) in copies.topics.iter_mut().filter(|it| it.1.takes_records()) {
         for (index, progress) in (0..).zip(&mut topic.partitions) {
             let is_due = progress.source.broker == Some(broker) && progress.is_due(now_ms);
             let Some(leader) = progress.target.broker.filter(|_| is_due) else {

@@ -49,6 +49,9 @@ pub(crate) struct TopicCopy {
     pub(crate) partitions: Vec<Progress>,
     /// Why nothing of the topic is copied any more.
     pub(crate) stop: Option<String>,
+    /// Whether its records are held back, since the target may let more users read them than the
+    /// source does.
+    pub(crate) waits_for_acls: bool,
     /// Why its options or its number of partitions are not those of the source.
     pub(crate) mismatch: Option<String>,
     pub(crate) groups: BTreeMap<String, GroupCopy>,
@@ -65,13 +68,24 @@ pub(crate) struct GroupCopy {
 }
 
 impl Copies {
+    /// Sets or clears the problem with one kind of things, which all topics then report.
+    pub(crate) fn report(&mut self, kind: &'static str, problem: Option<String>) {
+        match problem {
+            Some(problem) => self.other_problems.insert(kind, problem),
+            None => self.other_problems.remove(kind),
+        };
+    }
+
     /// The partition, unless it has begun again since `attempt`, or is no longer copied.
     pub(crate) fn partition(
         &mut self,
         (topic, index): Key,
         attempt: Attempt,
     ) -> Option<(&Arc<str>, &mut Progress)> {
-        let topic = self.topics.get_mut(&topic).filter(|it| it.stop.is_none())?;
+        let topic = self
+            .topics
+            .get_mut(&topic)
+            .filter(|it| it.takes_records())?;
         let progress = topic.partitions.get_mut(usize::try_from(index).ok()?)?;
         (progress.attempt == attempt).then_some((&topic.name, progress))
     }
@@ -91,6 +105,10 @@ impl Copies {
 }
 
 impl TopicCopy {
+    pub(crate) fn takes_records(&self) -> bool {
+        self.stop.is_none() && !self.waits_for_acls
+    }
+
     fn report(&self, topic: TopicId, all: &Copies, now_ms: i64) -> Report {
         let delays = self.partitions.iter().map(|it| it.delay_ms(now_ms));
         let delay_ms = delays
@@ -123,13 +141,17 @@ impl TopicCopy {
         let problems = [&self.stop, &all.outage, &self.mismatch]
             .into_iter()
             .flatten();
-        let problem = problems.chain(all.other_problems.values()).next();
+        let mut problem = problems.chain(all.other_problems.values()).next().cloned();
+        if self.waits_for_acls && self.stop.is_none() {
+            let cause = problem.map(|why| format!("; {why}")).unwrap_or_default();
+            problem = Some(format!("its records wait for its ACLs{cause}"));
+        }
         Report {
             topic,
             delay_ms: delay_ms.unwrap_or(-1),
             partitions,
             groups,
-            problem: problem.cloned().unwrap_or_default(),
+            problem: problem.unwrap_or_default(),
             ..Report::default()
         }
     }

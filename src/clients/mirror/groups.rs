@@ -15,6 +15,11 @@ use barnabas_protocol::error::{ErrorCode, Refusal};
 use barnabas_protocol::mirror::{GroupOffset, GroupOffsets, LinkState};
 
 const GROUPS_PER_REQUEST: usize = 100;
+/// A group that does not exist, and that only a right to all groups covers.
+const PROBE_GROUP: &str = "(a test of the mirror's rights)";
+const NO_VISIBLE_GROUP: &str = "the source shows no chosen group, and hides those that this user \
+    may not describe. Grant it Describe on the groups, or pass --exclude-groups '.*' to do without \
+    their offsets";
 
 /// The committed offsets by group and name of the topic.
 pub(crate) type Offsets = BTreeMap<(String, String), Vec<GroupOffset>>;
@@ -24,6 +29,8 @@ pub(crate) type Offsets = BTreeMap<(String, String), Vec<GroupOffset>>;
 pub(crate) struct Reading {
     pub(crate) offsets: Offsets,
     pub(crate) failure: Option<String>,
+    /// Whether the source has listed a chosen group, whatever its topics.
+    has_groups: bool,
 }
 
 /// Reads the offsets of the chosen groups in the chosen topics. One failed broker hides only its own
@@ -44,25 +51,48 @@ pub(crate) async fn read_offsets(
             reading.fail(&why.to_string());
         }
     }
+    // A source that hides all groups looks like one without any.
+    if !reading.has_groups && reading.failure.is_none() {
+        match may_hide_groups(source, groups).await {
+            Ok(true) => reading.fail(NO_VISIBLE_GROUP),
+            Ok(false) => {}
+            Err(why) => reading.failure = Some(why),
+        }
+    }
     reading
 }
 
-/// Fails for a group that is named literally, and that the source hides. Every broker checks the
-/// right before it looks for the group.
+/// Whether groups are chosen by a pattern, and the user lacks the right to describe all groups.
+pub(crate) async fn may_hide_groups(source: &mut Side, groups: &Selection) -> Result<bool, String> {
+    if !groups.has_further_names(PROBE_GROUP) {
+        return Ok(false);
+    }
+    Ok(first_hidden(source, &[PROBE_GROUP]).await?.is_some())
+}
+
+/// Fails for a group that is named literally, and that the source hides.
 pub(crate) async fn check_named_groups(
     source: &mut Side,
     groups: &Selection,
 ) -> Result<(), String> {
     let ids = Vec::from_iter(groups.literal_names());
-    let found = source.admin.committed_offsets_at(Target::Any, &ids).await;
+    first_hidden(source, &ids).await?.map_or(Ok(()), |id| {
+        Err(format!(
+            "the group {id}: the mirror needs Describe on it at the source"
+        ))
+    })
+}
+
+/// The first of these groups that the user may not describe. Every broker checks the right before
+/// it looks for the group.
+async fn first_hidden<'a>(source: &mut Side, ids: &[&'a str]) -> Result<Option<&'a str>, String> {
+    let found = source.admin.committed_offsets_at(Target::Any, ids).await;
     for (id, offsets) in ids.iter().zip(found.map_err(|why| source.failure(&why))?) {
         if offsets.is_err_and(|it| it.code == ErrorCode::GroupAuthorizationFailed) {
-            return Err(format!(
-                "the group {id}: the mirror needs Describe on it at the source"
-            ));
+            return Ok(Some(id));
         }
     }
-    Ok(())
+    Ok(None)
 }
 
 impl Reading {
@@ -78,6 +108,7 @@ impl Reading {
             self.fail(&refused("its list of groups is incomplete", &why));
         }
         listed.retain(|it| !it.kind.eq_ignore_ascii_case("share") && groups.contains(&it.id));
+        self.has_groups |= !listed.is_empty();
         let ids = Vec::from_iter(listed.iter().map(|it| it.id.as_str()));
         for part in ids.chunks(GROUPS_PER_REQUEST) {
             let found = source.admin.committed_offsets_at(coordinator, part).await?;
@@ -242,6 +273,10 @@ impl GroupKeeper {
         }
         let is_copied = |name: &str| ids.contains_key(name);
         let reading = read_offsets(&mut self.source, &shared.settings.groups, &is_copied).await;
+        shared
+            .copies
+            .lock()
+            .report("groups", reading.failure.clone());
         let mut transfers = BTreeMap::new();
         for ((group, topic), original) in reading.offsets {
             let key = (group, ids[&topic]);

@@ -14,6 +14,7 @@ use crate::copier::copy_from;
 use crate::copies::{Copies, Shared};
 use crate::groups::{GroupKeeper, OffsetWriter, check_named_groups, read_offsets};
 use crate::problems::{NAMED_PROBLEMS_MAX, Problems, describe, fail_on, refused};
+use crate::progress::Progress;
 use crate::reporter::report_to;
 use crate::settings::{INTERVALS_PER_REFRESH, Settings};
 use crate::side::Side;
@@ -177,13 +178,26 @@ impl MirrorHandle {
         topics
     }
 
+    /// Lets the `compared` topics have records, except for those that are `exposed` at the target.
+    pub fn acls_compared(&self, compared: &BTreeSet<String>, exposed: &BTreeSet<String>) {
+        let mut has_changed = false;
+        for topic in self.0.copies.lock().topics.values_mut() {
+            let must_wait = exposed.contains(&*topic.name);
+            if compared.contains(&*topic.name) && topic.waits_for_acls != must_wait {
+                topic.waits_for_acls = must_wait;
+                // The batches that were on their way are dropped.
+                topic.partitions.iter_mut().for_each(Progress::begin_again);
+                has_changed = true;
+            }
+        }
+        if has_changed {
+            self.0.new_metadata.notify_waiters();
+        }
+    }
+
     /// Sets or clears the problem with one kind of things, which all topics then report.
     pub fn report(&self, kind: &'static str, problem: Option<String>) {
-        let problems = &mut self.0.copies.lock().other_problems;
-        match problem {
-            Some(problem) => problems.insert(kind, problem),
-            None => problems.remove(kind),
-        };
+        self.0.copies.lock().report(kind, problem);
     }
 }
 

@@ -4,7 +4,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use crate::groups::{OffsetWriter, Offsets, check_named_groups, is_temporary, read_offsets};
+use crate::groups::{
+    OffsetWriter, Offsets, check_named_groups, is_temporary, may_hide_groups, read_offsets,
+};
 use crate::problems::{NAMED_PROBLEMS_MAX, Problems, fail_on, refused};
 use crate::promotion::{Promotion, ask_leaders};
 use crate::settings::Selection;
@@ -104,16 +106,31 @@ impl PlannedMove {
     ) -> Result<SourceState, String> {
         check_named_groups(&mut self.source, &self.groups).await?;
         let mut state = self.read(topics).await?;
-        if state.offsets.is_empty() {
-            let remark = "no chosen group has offsets at the source. It hides the groups that this \
-                          user may not describe";
-            state.remarks.push(remark.to_owned());
-        }
+        state.remarks = self.remarks_on_groups(&state.offsets).await?;
         self.check_transactions(&state).await?;
         self.check_members(&state).await?;
         clock::sleep(self.quiet_time).await;
         self.check_unchanged(topics, &state).await?;
         Ok(state)
+    }
+
+    /// The signs that the operator expects other groups than those that were found.
+    async fn remarks_on_groups(&mut self, offsets: &Offsets) -> Result<Vec<String>, String> {
+        let found = BTreeSet::from_iter(offsets.keys().map(|it| it.0.as_str()));
+        let absent = self.groups.literal_names().filter(|it| !found.contains(it));
+        let mut remarks = Vec::from_iter(
+            absent.map(|id| format!("the group {id} has no offsets in these topics at the source")),
+        );
+        if may_hide_groups(&mut self.source, &self.groups).await? {
+            let remark = "this user may describe only some groups at the source. The offsets of \
+                          any others do not move";
+            remarks.push(remark.to_owned());
+        } else if found.is_empty() && remarks.is_empty() {
+            let remark = "no chosen group has offsets at the source. It hides the groups that this \
+                          user may not describe";
+            remarks.push(remark.to_owned());
+        }
+        Ok(remarks)
     }
 
     async fn read(&mut self, topics: &[MirroredTopic]) -> Result<SourceState, String> {

@@ -106,19 +106,28 @@ impl Promotion {
     pub async fn check(&mut self, planned: &mut PlannedMove) -> Result<SourceState, String> {
         let mut state = planned.wait_until_quiet(&self.topics).await?;
         planned.wait_for_copies(self, &mut state).await?;
-        for group in planned.copy_offsets(self, &state, Mode::Validate).await? {
-            state.remarks.push(format!(
-                "the group {group} reads at the target already, and keeps its offsets there"
-            ));
-        }
-        let options = copy_last_options(
-            &mut planned.source,
-            &mut self.target,
-            &self.topics,
-            Mode::Validate,
-        );
-        state.remarks.extend(options.await?);
+        let remarks = self
+            .copy_last_changes(planned, &state, Mode::Validate)
+            .await?;
+        state.remarks.extend(remarks);
         Ok(state)
+    }
+
+    /// Copies the offsets of groups and the options once more, or only checks that it could. Returns
+    /// a remark for each group and topic that stays different from the source.
+    async fn copy_last_changes(
+        &mut self,
+        planned: &mut PlannedMove,
+        state: &SourceState,
+        mode: Mode,
+    ) -> Result<Vec<String>, String> {
+        let groups = planned.copy_offsets(self, state, mode).await?;
+        let mut remarks = Vec::from_iter(groups.iter().map(|group| {
+            format!("the group {group} reads at the target already, and keeps its offsets there")
+        }));
+        let options = copy_last_options(&mut planned.source, &mut self.target, &self.topics, mode);
+        remarks.extend(options.await?);
+        Ok(remarks)
     }
 
     /// Gives the topics of an interrupted promotion back to the mirror, so that they can catch up.
@@ -131,7 +140,7 @@ impl Promotion {
         fail_on(&self.change(LinkAction::Resume, &stopped).await?)
     }
 
-    /// Promotes the topics after [`Self::check`]. If the source has changed since, the mirror goes on.
+    /// Promotes the topics after [`Self::check`]. If a side has changed since, the mirror goes on.
     pub async fn execute_planned(
         &mut self,
         planned: &mut PlannedMove,
@@ -140,14 +149,13 @@ impl Promotion {
         let names = self.names();
         let finished = async {
             fail_on(&self.change(LinkAction::Stop, &names).await?)?;
-            planned.copy_offsets(self, state, Mode::Execute).await?;
-            copy_last_options(
-                &mut planned.source,
-                &mut self.target,
-                &self.topics,
-                Mode::Execute,
-            )
-            .await?;
+            let remarks = self
+                .copy_last_changes(planned, state, Mode::Execute)
+                .await?;
+            // The operator has seen only the remarks of the check.
+            if let Some(new) = remarks.iter().find(|it| !state.remarks.contains(it)) {
+                return Err(format!("this has changed since the check: {new}"));
+            }
             planned.check_unchanged(&self.topics, state).await
         };
         match finished.await {

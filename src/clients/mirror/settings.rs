@@ -19,6 +19,8 @@ pub struct Settings {
     pub topic_options: Vec<(String, String)>,
     /// The most bytes that are read from the source in a second.
     pub bytes_per_second: Option<u64>,
+    /// Whether a topic gets no records before [`crate::MirrorHandle::acls_compared`] has named it.
+    pub waits_for_acls: bool,
     /// The pause between two looks at topics and groups.
     pub interval: Duration,
 }
@@ -66,6 +68,14 @@ impl Selection {
         let is_internal = name.starts_with("__")
             || (name == SCHEMAS_TOPIC && !self.literal_names().any(|it| it == name));
         !is_internal && self.contains(name)
+    }
+
+    /// Whether it has names that are not given literally. `unusual` is a name that only an exclusion
+    /// of everything matches.
+    pub(crate) fn has_further_names(&self, unusual: &str) -> bool {
+        let has_regex = |patterns: &[Pattern]| patterns.iter().any(|it| it.regex.is_some());
+        self.included.as_deref().is_none_or(has_regex)
+            && !self.excluded.iter().any(|it| it.matches(unusual))
     }
 
     /// The included patterns that are valid names of topics themselves.

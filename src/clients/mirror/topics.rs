@@ -456,7 +456,8 @@ impl TopicKeeper {
                     continue;
                 }
                 info!("copying the topic {}", topic.name);
-                copies.topics.insert(topic.id, TopicCopy::new(topic));
+                let copy = TopicCopy::new(topic, shared.settings.waits_for_acls);
+                copies.topics.insert(topic.id, copy);
             }
             current.insert(topic.id);
             let Some(copy) = copies.topics.get_mut(&topic.id) else {
@@ -505,13 +506,14 @@ impl TopicKeeper {
 }
 
 impl TopicCopy {
-    fn new(topic: &MirroredTopic) -> Self {
+    fn new(topic: &MirroredTopic, waits_for_acls: bool) -> Self {
         Self {
             name: topic.name.as_str().into(),
             source_id: topic.link.source.topic_id,
             generation: topic.link.generation,
             partitions: Vec::new(),
             stop: None,
+            waits_for_acls,
             mismatch: None,
             groups: BTreeMap::new(),
         }

@@ -9,8 +9,9 @@ use protocol_tests::skip_unless_barnabas;
 use protocol_tests::topics::delete_topic;
 use protocol_tests::wait::{LIMIT, poll};
 use protocol_tests::wire::{Connection, str_bytes};
+use serde_json::Value;
 
-use super::pair::{Pair, commit, wait_for_end, write};
+use super::pair::{Pair, assert_copied, commit, wait_for_end, write};
 
 const AS_SUPER_USER: &[(&str, &str)] = &[AUTHORIZER, ("super.users", "User:ANONYMOUS")];
 const GUARDED: &[(&str, &str)] = &[AUTHORIZER, ALLOW_EVERYONE];
@@ -178,6 +179,77 @@ fn missing_rights_are_named_and_no_copied_acl_locks_out_the_mirror() {
     acls::delete(&mut target, rule(operator[0]));
     pair.sites
         .expect(command, 1, &["needs Alter on the cluster at the target"]);
+}
+
+#[test]
+fn a_deny_of_everything_still_closes_a_topic_to_its_readers() {
+    skip_unless_barnabas!();
+    let pair = Pair::start_with(AS_SUPER_USER, GUARDED);
+    let (mut source, mut target) = pair.connect();
+    source.create_topic("t", 1);
+    let own = [
+        "ANONYMOUS Allow Alter Cluster",
+        "ANONYMOUS Allow All Topic t",
+    ];
+    create(&mut target, &own);
+    let earlier = ["bob Allow Read Topic t"];
+    create(&mut source, &earlier);
+    let mirror = pair.sites.start("--topics t --acls --interval 100ms");
+    expect(&mut target, &[&own, &earlier]);
+
+    let denial = "* Deny All Topic t";
+    create(&mut source, &[denial]);
+    let parts = ["* Deny Read Topic t", "* Deny Delete Topic t"];
+    expect(&mut target, &[&own, &earlier, &parts]);
+    wait_for_output(&mirror, "only Read and Delete are denied there");
+    write(&mut source, "t", "a", 0..3);
+    wait_for_end(&mut target, "t", 3);
+    acls::delete(&mut source, rule(denial));
+    expect(&mut target, &[&own, &earlier]);
+}
+
+#[test]
+fn a_topic_gets_no_records_while_the_target_lacks_an_acl_that_protects_it() {
+    skip_unless_barnabas!();
+    let pair = Pair::start_with(AS_SUPER_USER, GUARDED);
+    let (mut source, mut target) = pair.connect();
+    for topic in ["old", "public"] {
+        source.create_topic(topic, 1);
+    }
+    let _mirror = pair.sites.start("--topics .* --acls");
+    write(&mut source, "old", "a", 0..1);
+    wait_for_end(&mut target, "old", 1);
+
+    // From here on, the target refuses the mirror's ACLs.
+    create(&mut target, &["ANONYMOUS Allow Describe Cluster"]);
+    let protections = ["eve Deny Read Topic old", "ann Allow Read Topic new"];
+    create(&mut source, &protections);
+    source.create_topic("new", 1);
+    write(&mut source, "new", "a", 0..2);
+    for topic in ["old", "new"] {
+        let is_held = |status: &Value| {
+            let text = status.to_string();
+            text.contains("its records wait for its ACLs; not all ACLs are copied")
+        };
+        assert_eq!(
+            pair.sites.wait_for_status(topic, is_held)["state"],
+            "waiting"
+        );
+    }
+    write(&mut source, "old", "a", 1..2);
+    for end in 1..=3 {
+        write(&mut source, "public", "a", end - 1..end);
+        wait_for_end(&mut target, "public", end);
+    }
+    assert_eq!(target.end_offset("old", 0), 1);
+    assert_eq!(target.end_offset("new", 0), 0);
+
+    for text in protections {
+        acls::delete(&mut source, rule(text));
+    }
+    for topic in ["old", "new"] {
+        assert_copied(&mut source, &mut target, topic);
+    }
 }
 
 #[test]

@@ -1,9 +1,9 @@
 //! The rights that the mirror needs on each side.
 
 use protocol_tests::acls::{self, ALLOW_EVERYONE, AUTHORIZER, acl};
-use protocol_tests::mirror::stop;
+use protocol_tests::mirror::{stop, wait_for_output};
 use protocol_tests::skip_unless_barnabas;
-use protocol_tests::wire::Connection;
+use protocol_tests::wire::{Connection, str_bytes};
 
 use super::pair::{Pair, commit, wait_for_commit, wait_for_end, write};
 
@@ -105,4 +105,35 @@ fn each_missing_right_is_named_and_the_documented_ones_suffice() {
     sites
         .reversed()
         .expect(reverse, 0, &["Closed to producers"]);
+}
+
+#[test]
+fn a_source_that_hides_all_groups_is_not_taken_for_one_without_groups() {
+    skip_unless_barnabas!();
+    let pair = Pair::start_with(&[AUTHORIZER, ALLOW_EVERYONE], &[]);
+    let (mut source, mut target) = pair.connect();
+    source.create_topic("t", 1);
+    write(&mut source, "t", "a", 0..3);
+    commit(&mut source, "g", "t", 2);
+    let of_ann = acl("Allow Read Group *").with_principal(str_bytes("User:ann"));
+    acls::create(&mut source, [of_ann, acl("Allow Alter Cluster")]);
+    grant(&mut source, &["Deny Describe Cluster"]);
+
+    let sites = &pair.sites;
+    let mirror = sites.start("--topics t");
+    let advice = "Grant it Describe on the groups";
+    wait_for_output(&mirror, advice);
+    sites.wait_for_status("t", |it| it.to_string().contains(advice));
+    wait_for_end(&mut target, "t", 3);
+    let promote = format!("promote {MIRROR} --quiet-time 100ms");
+    let refusal = [advice, "No topic is promoted"];
+    sites.expect(&format!("{promote} --execute"), 1, &refusal);
+    sites.expect(&format!("{promote} --exclude-groups .*"), 0, &[]);
+
+    grant(&mut source, &["Allow Describe Group g..."]);
+    sites.wait_for_status("t", |it| it["state"] == "copying");
+    wait_for_commit(&mut target, "g", "t", 2);
+    sites.expect(&promote, 0, &["may describe only some groups"]);
+    let typo = ["the group gg has no offsets in these topics"];
+    sites.expect(&format!("{promote} --groups g,gg"), 0, &typo);
 }

@@ -2,18 +2,22 @@
 
 use kafka_protocol::messages::ConsumerGroupHeartbeatRequest;
 use nix::sys::signal::Signal;
-use protocol_tests::mirror::{stop, wait_for_output};
+use protocol_tests::Broker;
+use protocol_tests::BrokerKind::Barnabas;
+use protocol_tests::cluster::{Cluster, Roles};
+use protocol_tests::mirror::{Sites, stop, wait_for_output};
 use protocol_tests::skip_unless_barnabas;
 use protocol_tests::topics::{delete_records, set_option};
 use protocol_tests::transactions::{
     GROUP, TransactionVersion, TransactionalProducer, find_coordinator, read_committed,
     stable_offset,
 };
-use protocol_tests::wait::wait_until;
-use protocol_tests::wire::{group_id, raw_frame, str_bytes, topic_name};
+use protocol_tests::wait::{LIMIT, wait_until};
+use protocol_tests::wire::{Connection, group_id, raw_frame, str_bytes, topic_name};
 
 use super::pair::{
-    POLICY_VIOLATION, Pair, assert_copied, commit, option, wait_for_commit, wait_for_end, write,
+    POLICY_VIOLATION, Pair, SMALL, assert_copied, commit, option, wait_for_commit, wait_for_end,
+    write,
 };
 
 const PLANNED: &str = "promote --source-server SOURCE --quiet-time 100ms";
@@ -250,4 +254,32 @@ fn a_planned_move_copies_the_last_options_and_keeps_those_of_the_operator() {
         option(&mut target, "unreported", "retention.bytes"),
         "5000000"
     );
+}
+
+#[test]
+fn a_difference_that_arises_after_the_check_fails_the_promotion() {
+    skip_unless_barnabas!();
+    let source_node = Broker::start_with(SMALL);
+    let nodes = [(Barnabas, Roles::Controller), (Barnabas, Roles::Broker)];
+    let mut cluster = Cluster::start(&nodes, SMALL);
+    let sites = Sites::new(&source_node.bootstrap(), &cluster.bootstrap());
+    let source = &mut Connection::open(&source_node);
+    source.create_topic("t", 1);
+    stop(&sites.start("--topics t"));
+    // Without a report of the mirror, the promotion changes no option.
+    cluster.stop(2);
+    cluster.restart(2);
+
+    // The first step after the check needs the controller.
+    cluster.freeze(1);
+    let execute = format!("{PLANNED} --topics t --execute");
+    let promotion = sites.launch_subcommand(&execute);
+    wait_for_output(&promotion, "nothing is missing");
+    set_option(source, "t", "retention.ms", "-1");
+    cluster.resume(1);
+    assert_eq!(promotion.wait_for_exit(LIMIT).code(), Some(1));
+    let difference = "t keeps other values than its source for retention.ms";
+    wait_for_output(&promotion, &format!("since the check: {difference}"));
+    wait_for_output(&promotion, "No topic is promoted, and the mirror goes on");
+    sites.expect(&execute, 0, &[difference, "writable now"]);
 }

@@ -38,6 +38,8 @@ pub(super) struct Plan {
     pub(super) withheld: Vec<Acl>,
     /// An ACL that only the target has. It may have been revoked while no mirror ran.
     pub(super) foreign: Vec<Acl>,
+    /// The copied topics that may be open to more users at the target until the plan is carried out.
+    pub(super) exposed: BTreeSet<String>,
 }
 
 impl Plan {
@@ -57,6 +59,7 @@ impl Plan {
         let mut plan = Self::default();
         // An ALLOW that one of these overrides would grant more at the target than at the source.
         let mut skipped = Vec::new();
+        let mut substituted = BTreeSet::new();
         for denial in denials {
             // A DENY for one name that is not chosen can meet only a wide ALLOW.
             let candidates = if prefix_of(denial).is_some() {
@@ -81,6 +84,7 @@ impl Plan {
             if !operators.is_empty() && stops_every_mirror(denial) {
                 skipped.push(denial);
                 plan.withheld.push(denial.clone());
+                substituted.extend(substitutes(denial));
             } else if denial.principal != EVERYONE && operators.contains(&*denial.principal) {
                 plan.withheld.push(denial.clone());
             } else {
@@ -94,13 +98,14 @@ impl Plan {
                 plan.wanted.push(grant.clone());
             }
         }
+        plan.wanted.extend(substituted.difference(source).cloned());
         plan.withheld.retain(|it| !target.contains(it));
         let missing = plan.wanted.iter().filter(|it| !target.contains(it));
         plan.missing = missing.cloned().collect();
 
         for acl in target.difference(source) {
             let is_of_operator = !is_denial(acl) && operators.contains(&*acl.principal);
-            if is_of_operator || chosen.is_left_alone(acl) {
+            if is_of_operator || chosen.is_left_alone(acl) || substituted.contains(acl) {
                 continue;
             }
             if copied.contains(acl) {
@@ -109,7 +114,30 @@ impl Plan {
                 plan.foreign.push(acl.clone());
             }
         }
+        plan.exposed = plan.exposed_among(&chosen.scope.copied, target);
         plan
+    }
+
+    /// The topics that lack a DENY, or keep a revoked ALLOW, or lack their first ACL. The last kind
+    /// is open to all under `allow.everyone.if.no.acl.found`.
+    fn exposed_among(&self, topics: &BTreeSet<String>, target: &BTreeSet<Acl>) -> BTreeSet<String> {
+        let of_topics = |it: &&Acl| it.resource_type == ResourceType::TOPIC;
+        let missing = self.missing.iter().filter(of_topics);
+        let mut exposed = BTreeSet::from_iter(missing.clone().flat_map(|it| covered(it, topics)));
+        for acl in target.iter().filter(of_topics) {
+            if exposed.is_empty() {
+                break;
+            }
+            for name in covered(acl, topics) {
+                exposed.remove(name);
+            }
+        }
+        let revoked = self.revoked.iter().filter(of_topics);
+        let restrictions = missing
+            .filter(|it| is_denial(it))
+            .chain(revoked.filter(|it| !is_denial(it)));
+        exposed.extend(restrictions.flat_map(|it| covered(it, topics)));
+        exposed.into_iter().cloned().collect()
     }
 }
 
@@ -185,6 +213,22 @@ fn stops_every_mirror(denial: &Acl) -> bool {
     denial.principal == EVERYONE && denial.host == WILDCARD && needed.contains(&denial.operation)
 }
 
+/// The parts of a DENY of everything that do not stop the mirror. Without them, an ALLOW that was
+/// copied earlier would still let users read the topic.
+pub(super) fn substitutes(denial: &Acl) -> Vec<Acl> {
+    let is_total = is_denial(denial)
+        && denial.resource_type == ResourceType::TOPIC
+        && denial.operation == OperationCode::ALL;
+    if !is_total || !stops_every_mirror(denial) {
+        return Vec::new();
+    }
+    let part = |operation| Acl {
+        operation,
+        ..denial.clone()
+    };
+    vec![part(OperationCode::READ), part(OperationCode::DELETE)]
+}
+
 /// Whether a DENY refuses something that an ALLOW grants or implies.
 fn overrides(denial: &Acl, grant: &Acl) -> bool {
     let is_implied = match denial.operation {
@@ -207,11 +251,15 @@ fn prefix_of(acl: &Acl) -> Option<&str> {
 }
 
 fn covers_any(acl: &Acl, names: &BTreeSet<String>) -> bool {
-    let Some(prefix) = prefix_of(acl) else {
-        return names.contains(&acl.resource_name);
-    };
-    let mut following = names.range::<str, _>((Bound::Included(prefix), Bound::Unbounded));
-    following.next().is_some_and(|it| it.starts_with(prefix))
+    covered(acl, names).next().is_some()
+}
+
+/// Those of these names that the pattern of an ACL covers.
+fn covered<'a>(acl: &'a Acl, names: &'a BTreeSet<String>) -> impl Iterator<Item = &'a String> {
+    let prefix = prefix_of(acl);
+    let first = prefix.unwrap_or(&acl.resource_name);
+    let following = names.range::<str, _>((Bound::Included(first), Bound::Unbounded));
+    following.take_while(move |name| prefix.map_or(*name == first, |it| name.starts_with(it)))
 }
 
 /// Whether both patterns cover some resource.

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
-use super::acl_plan::{Chosen, Plan, describe};
+use super::acl_plan::{Chosen, Plan, describe, substitutes};
 use super::scope::{Scope, cluster_id, connect, fail_on};
 use barnabas_admin::acls::AclFilter;
 use barnabas_admin::groups::GroupFilter;
@@ -11,7 +11,7 @@ use barnabas_admin::{Admin, Outcome};
 use barnabas_base::logging::{info, warn};
 use barnabas_base::units::counted;
 use barnabas_client::{ClientError, ClusterOptions};
-use barnabas_mirror::Selection;
+use barnabas_mirror::{MirrorHandle, Selection};
 use barnabas_os::clock;
 use barnabas_protocol::error::ErrorCode;
 use barnabas_security::acl::{Acl, PatternType, Permission, ResourceType};
@@ -96,11 +96,23 @@ impl AclCopier {
         Ok(remarks)
     }
 
+    /// Copies the changes, and holds back the records of topics that a failed one leaves exposed.
     /// `grace` is how long a DENY stays after the source has revoked it.
-    pub(super) async fn copy(&mut self, scope: &Scope, grace: Duration) -> Result<(), String> {
-        let plan = self.plan(scope).await?;
+    pub(super) async fn copy(
+        &mut self,
+        scope: &Scope,
+        grace: Duration,
+        mirror: &MirrorHandle,
+    ) -> Result<(), String> {
+        let mut plan = self.plan(scope).await?;
         self.log_remarks(&plan);
-        self.apply(&plan, grace).await
+        let applied = self.apply(&plan, grace).await;
+        // After a failure, the next plan shows which of the changes have had their effect.
+        if applied.is_ok() {
+            plan.exposed.clear();
+        }
+        mirror.acls_compared(&scope.copied, &plan.exposed);
+        applied
     }
 
     /// Copies what is missing, and returns what still differs.
@@ -171,7 +183,9 @@ impl AclCopier {
 /// One sentence for each of the first ACLs that differ between the sides on purpose.
 fn remarks_on(plan: &Plan) -> Vec<String> {
     let withheld = plan.withheld.iter().take(NAMED_MAX).map(|it| {
-        let why = if it.permission == Permission::DENY {
+        let why = if !substitutes(it).is_empty() {
+            "it would lock out an operator of the target. So only Read and Delete are denied there"
+        } else if it.permission == Permission::DENY {
             "it would lock out an operator of the target. So it restricts nobody there"
         } else {
             "the target lacks a DENY that overrides it at the source"

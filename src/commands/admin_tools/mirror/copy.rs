@@ -91,6 +91,7 @@ impl CopyArgs {
             replication_factor: self.replication_factor,
             topic_options: self.topic_config.clone(),
             bytes_per_second: self.max_rate.map(|it| it as u64),
+            waits_for_acls: self.extras.acls,
             interval: self.interval,
         })
     }

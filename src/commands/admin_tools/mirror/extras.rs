@@ -30,7 +30,7 @@ const GRACE_INTERVALS: u32 = 15;
 pub(super) struct ExtraArgs {
     /// Also copy the ACLs of the topics, of the groups and of transactional ids.
     #[arg(long)]
-    acls: bool,
+    pub(super) acls: bool,
     /// Also copy the schemas of this registry, with their ids. Its credentials are in --source-config.
     #[arg(long, value_name = "URL", requires = "registry")]
     source_registry: Option<String>,
@@ -92,7 +92,8 @@ impl Extras {
             let Some((mut copier, scopes)) = self.acls else {
                 return pending().await;
             };
-            let round = async |scope: &Scope| copier.copy(scope, interval * GRACE_INTERVALS).await;
+            let grace = interval * GRACE_INTERVALS;
+            let round = async |scope: &Scope| copier.copy(scope, grace, &mirror).await;
             repeat("ACLs", scopes, &mirror, interval, round).await
         };
         let schemas = async {
