@@ -144,7 +144,9 @@ impl TopicCopy {
         let mut problem = problems.chain(all.other_problems.values()).next().cloned();
         if self.waits_for_acls && self.stop.is_none() {
             let cause = problem.map(|why| format!("; {why}")).unwrap_or_default();
-            problem = Some(format!("its records wait for its ACLs{cause}"));
+            problem = Some(format!(
+                "its records wait for its ACLs, and are not counted meanwhile{cause}"
+            ));
         }
         Report {
             topic,

@@ -1,6 +1,6 @@
 //! Copies the offsets of groups, as far as the records are copied.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use crate::copies::{Copies, Shared, TopicCopy};
 use crate::problems::refused;
@@ -15,11 +15,11 @@ use barnabas_protocol::error::{ErrorCode, Refusal};
 use barnabas_protocol::mirror::{GroupOffset, GroupOffsets, LinkState};
 
 const GROUPS_PER_REQUEST: usize = 100;
-/// A group that does not exist, and that only a right to all groups covers.
-const PROBE_GROUP: &str = "(a test of the mirror's rights)";
+/// The end of the name of a group that does not exist, and that only a prefix or a wildcard covers.
+const PROBE_SUFFIX: &str = "(a test of the mirror's rights)";
 const NO_VISIBLE_GROUP: &str = "the source shows no chosen group, and hides those that this user \
-    may not describe. Grant it Describe on the groups, or pass --exclude-groups '.*' to do without \
-    their offsets";
+    may not describe. Grant it Describe on the groups, choose them with --groups, or pass \
+    --exclude-groups '.*' to do without their offsets";
 
 /// The committed offsets by group and name of the topic.
 pub(crate) type Offsets = BTreeMap<(String, String), Vec<GroupOffset>>;
@@ -62,12 +62,11 @@ pub(crate) async fn read_offsets(
     reading
 }
 
-/// Whether groups are chosen by a pattern, and the user lacks the right to describe all groups.
+/// Whether groups are chosen by a pattern, and the user has no right that covers all its names.
 pub(crate) async fn may_hide_groups(source: &mut Side, groups: &Selection) -> Result<bool, String> {
-    if !groups.has_further_names(PROBE_GROUP) {
-        return Ok(false);
-    }
-    Ok(first_hidden(source, &[PROBE_GROUP]).await?.is_some())
+    let probes = Vec::from_iter(groups.prefixes().into_iter().map(|it| it + PROBE_SUFFIX));
+    let probes = Vec::from_iter(probes.iter().map(String::as_str));
+    Ok(first_hidden(source, &probes).await?.is_some())
 }
 
 /// Fails for a group that is named literally, and that the source hides.
@@ -75,21 +74,36 @@ pub(crate) async fn check_named_groups(
     source: &mut Side,
     groups: &Selection,
 ) -> Result<(), String> {
-    let ids = Vec::from_iter(groups.literal_names());
-    first_hidden(source, &ids).await?.map_or(Ok(()), |id| {
-        Err(format!(
-            "the group {id}: the mirror needs Describe on it at the source"
-        ))
-    })
+    check_visible(source, &Vec::from_iter(groups.literal_names())).await
+}
+
+/// Fails if the source hides one of these groups.
+pub(crate) async fn check_visible(source: &mut Side, ids: &[&str]) -> Result<(), String> {
+    let hidden = first_hidden(source, ids).await?;
+    hidden.map_or(Ok(()), |id| Err(lacks_describe(id)))
+}
+
+fn lacks_describe(id: &str) -> String {
+    format!(
+        "the group {id}: the mirror needs Describe on it at the source, unless --groups or \
+         --exclude-groups leaves it out"
+    )
+}
+
+/// The groups that have these offsets.
+pub(crate) fn groups_of(offsets: &Offsets) -> BTreeSet<&str> {
+    offsets.keys().map(|it| it.0.as_str()).collect()
 }
 
 /// The first of these groups that the user may not describe. Every broker checks the right before
 /// it looks for the group.
 async fn first_hidden<'a>(source: &mut Side, ids: &[&'a str]) -> Result<Option<&'a str>, String> {
-    let found = source.admin.committed_offsets_at(Target::Any, ids).await;
-    for (id, offsets) in ids.iter().zip(found.map_err(|why| source.failure(&why))?) {
-        if offsets.is_err_and(|it| it.code == ErrorCode::GroupAuthorizationFailed) {
-            return Ok(Some(id));
+    for part in ids.chunks(GROUPS_PER_REQUEST) {
+        let found = source.admin.committed_offsets_at(Target::Any, part).await;
+        for (id, offsets) in part.iter().zip(found.map_err(|why| source.failure(&why))?) {
+            if offsets.is_err_and(|it| it.code == ErrorCode::GroupAuthorizationFailed) {
+                return Ok(Some(id));
+            }
         }
     }
     Ok(None)
@@ -120,6 +134,10 @@ impl Reading {
                     }
                     // It was deleted after it was listed.
                     Err(why) if why.code == ErrorCode::GroupIdNotFound => {}
+                    // A user with Describe on the cluster is shown all groups.
+                    Err(why) if why.code == ErrorCode::GroupAuthorizationFailed => {
+                        self.fail(&lacks_describe(id));
+                    }
                     Err(why) => self.fail(&refused(&format!("the group {id}"), &why)),
                 }
             }
@@ -264,6 +282,22 @@ impl GroupKeeper {
         self.writer = OffsetWriter::default();
     }
 
+    /// Fails if a group of an earlier round is missing because the source hides it now. The group
+    /// then stays in the reports, and falls behind.
+    async fn check_vanished(&mut self, shared: &Shared, offsets: &Offsets) -> Result<(), String> {
+        let present = groups_of(offsets);
+        let vanished: BTreeSet<String> = {
+            let copies = shared.copies.lock();
+            let earlier = copies.topics.values().flat_map(|it| it.groups.keys());
+            earlier
+                .filter(|it| !present.contains(it.as_str()))
+                .cloned()
+                .collect()
+        };
+        let vanished = Vec::from_iter(vanished.iter().map(String::as_str));
+        check_visible(&mut self.source, &vanished).await
+    }
+
     /// Copies the offsets once. Returns what is wrong.
     pub(crate) async fn copy(&mut self, shared: &Shared) -> Vec<String> {
         let read_ms = clock::wall_ms();
@@ -272,11 +306,14 @@ impl GroupKeeper {
             return Vec::new();
         }
         let is_copied = |name: &str| ids.contains_key(name);
-        let reading = read_offsets(&mut self.source, &shared.settings.groups, &is_copied).await;
+        let mut reading = read_offsets(&mut self.source, &shared.settings.groups, &is_copied).await;
+        if reading.failure.is_none() {
+            reading.failure = self.check_vanished(shared, &reading.offsets).await.err();
+        }
         shared
             .copies
             .lock()
-            .report("groups", reading.failure.clone());
+            .report("groups at the source", reading.failure.clone());
         let mut transfers = BTreeMap::new();
         for ((group, topic), original) in reading.offsets {
             let key = (group, ids[&topic]);
@@ -314,6 +351,11 @@ impl GroupKeeper {
             let _ = self.target.admin.refresh().await;
         }
         let mut copies = shared.copies.lock();
+        // The brokers show the report of a group only to a user who may describe it.
+        let is_denied =
+            (refusals.values()).any(|it| it.code == ErrorCode::GroupAuthorizationFailed);
+        let denial = "the mirror needs Read on a group at the target, which its log names";
+        copies.report("groups at the target", is_denied.then(|| denial.to_owned()));
         if reading.failure.is_none() {
             self.goals.retain(|key, _| transfers.contains_key(key));
             for (id, topic) in &mut copies.topics {

@@ -12,7 +12,7 @@ use futures_util::stream::FuturesUnordered;
 
 use crate::copier::copy_from;
 use crate::copies::{Copies, Shared};
-use crate::groups::{GroupKeeper, OffsetWriter, check_named_groups, read_offsets};
+use crate::groups::{GroupKeeper, OffsetWriter, check_named_groups, groups_of, read_offsets};
 use crate::problems::{NAMED_PROBLEMS_MAX, Problems, describe, fail_on, refused};
 use crate::progress::Progress;
 use crate::reporter::report_to;
@@ -228,6 +228,11 @@ async fn find_refused_groups(
 ) -> Result<Problems, String> {
     let is_chosen = |name: &str| chosen.binary_search_by(|it| it.as_str().cmp(name)).is_ok();
     let reading = read_offsets(&mut topics.source, &shared.settings.groups, &is_chosen).await;
+    let found = groups_of(&reading.offsets);
+    let named = shared.settings.groups.literal_names();
+    for id in named.filter(|it| !found.contains(it)) {
+        warn!("the group {id} has no offsets in the chosen topics at the source yet");
+    }
     // These items name no topic, so they only test the right to the group.
     let probes = reading.offsets.keys().map(|(group, _)| GroupOffsets {
         group: group.clone(),

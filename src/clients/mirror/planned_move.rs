@@ -5,7 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use crate::groups::{
-    OffsetWriter, Offsets, check_named_groups, is_temporary, may_hide_groups, read_offsets,
+    OffsetWriter, Offsets, check_named_groups, check_visible, groups_of, is_temporary,
+    may_hide_groups, read_offsets,
 };
 use crate::problems::{NAMED_PROBLEMS_MAX, Problems, fail_on, refused};
 use crate::promotion::{Promotion, ask_leaders};
@@ -15,6 +16,7 @@ use crate::topics::{CREATED_AGAIN, MORE_PARTITIONS};
 use barnabas_admin::groups::GroupFilter;
 use barnabas_admin::mirror_problems::problems_of;
 use barnabas_admin::{Mode, Partition};
+use barnabas_base::text::printable;
 use barnabas_base::units::counted;
 use barnabas_client::consumer::IsolationLevel::ReadUncommitted;
 use barnabas_client::consumer::search::Fetched;
@@ -47,7 +49,7 @@ impl SourceState {
     }
 
     pub fn groups(&self) -> usize {
-        BTreeSet::from_iter(self.offsets.keys().map(|it| &it.0)).len()
+        groups_of(&self.offsets).len()
     }
 }
 
@@ -114,9 +116,24 @@ impl PlannedMove {
         Ok(state)
     }
 
+    /// Fails if the target has offsets of a group that the source hides. They may be stale ones, from
+    /// before the mirror lost its right.
+    pub(crate) async fn check_groups_of_target(
+        &mut self,
+        promotion: &mut Promotion,
+        state: &SourceState,
+    ) -> Result<(), String> {
+        let names = BTreeSet::from_iter(promotion.names());
+        let is_promoted = |name: &str| names.contains(name);
+        // If this misses a group that the source shows, the copy of its offsets still fails.
+        let at_target = read_offsets(&mut promotion.target, &self.groups, &is_promoted).await;
+        let only_there = &groups_of(&at_target.offsets) - &groups_of(&state.offsets);
+        check_visible(&mut self.source, &Vec::from_iter(only_there)).await
+    }
+
     /// The signs that the operator expects other groups than those that were found.
     async fn remarks_on_groups(&mut self, offsets: &Offsets) -> Result<Vec<String>, String> {
-        let found = BTreeSet::from_iter(offsets.keys().map(|it| it.0.as_str()));
+        let found = groups_of(offsets);
         let absent = self.groups.literal_names().filter(|it| !found.contains(it));
         let mut remarks = Vec::from_iter(
             absent.map(|id| format!("the group {id} has no offsets in these topics at the source")),
@@ -126,8 +143,8 @@ impl PlannedMove {
                           any others do not move";
             remarks.push(remark.to_owned());
         } else if found.is_empty() && remarks.is_empty() {
-            let remark = "no chosen group has offsets at the source. It hides the groups that this \
-                          user may not describe";
+            let remark = "no chosen group has offsets at the source, unless an ACL hides it from \
+                          this user";
             remarks.push(remark.to_owned());
         }
         Ok(remarks)
@@ -148,7 +165,8 @@ impl PlannedMove {
             } else if layout.topics.contains_key(&it.name) {
                 CREATED_AGAIN.to_owned()
             } else {
-                "the source has deleted it, or hides it. Promote it with --allow-loss".to_owned()
+                "the source has deleted it, or hides it. If it exists, let this user read it again. \
+                 Otherwise promote it with --allow-loss".to_owned()
             };
             (it.name.clone(), why)
         })))?;
@@ -265,10 +283,17 @@ impl PlannedMove {
         if !reasons.is_empty() {
             return Err(reasons.join("\n"));
         }
+        let late = promotion
+            .topics
+            .iter()
+            .filter(|it| problems.contains_key(&it.name));
+        let reported = late.map(|it| &it.report.problem).find(|it| !it.is_empty());
+        let cause = reported.map_or_else(
+            || "Is the mirror running?".to_owned(),
+            |it| format!("The mirror reports: {}.", printable(it)),
+        );
         fail_on(&problems).map_err(|why| {
-            format!(
-                "{why}\nThe source has more. Is the mirror running? See `barnabas mirror status`."
-            )
+            format!("{why}\nThe source has more. {cause} See `barnabas mirror status`.")
         })?;
         let last_records = asked
             .found

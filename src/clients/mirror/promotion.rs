@@ -106,6 +106,7 @@ impl Promotion {
     pub async fn check(&mut self, planned: &mut PlannedMove) -> Result<SourceState, String> {
         let mut state = planned.wait_until_quiet(&self.topics).await?;
         planned.wait_for_copies(self, &mut state).await?;
+        planned.check_groups_of_target(self, &state).await?;
         let remarks = self
             .copy_last_changes(planned, &state, Mode::Validate)
             .await?;

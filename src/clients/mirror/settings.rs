@@ -70,12 +70,17 @@ impl Selection {
         !is_internal && self.contains(name)
     }
 
-    /// Whether it has names that are not given literally. `unusual` is a name that only an exclusion
-    /// of everything matches.
-    pub(crate) fn has_further_names(&self, unusual: &str) -> bool {
-        let has_regex = |patterns: &[Pattern]| patterns.iter().any(|it| it.regex.is_some());
-        self.included.as_deref().is_none_or(has_regex)
-            && !self.excluded.iter().any(|it| it.matches(unusual))
+    /// For each included regular expression, a text with which all its names begin.
+    pub(crate) fn prefixes(&self) -> Vec<String> {
+        let is_total = |it: &Pattern| [".*", ".+"].contains(&it.text.as_str());
+        if self.excluded.iter().any(is_total) {
+            return Vec::new();
+        }
+        let Some(included) = &self.included else {
+            return vec![String::new()];
+        };
+        let regexes = included.iter().filter(|it| it.regex.is_some());
+        regexes.map(|it| literal_prefix(&it.text)).collect()
     }
 
     /// The included patterns that are valid names of topics themselves.
@@ -90,6 +95,28 @@ impl Selection {
 
 fn compile(texts: &[String]) -> Result<Arc<[Pattern]>, String> {
     texts.iter().map(|it| Pattern::compile(it.trim())).collect()
+}
+
+/// The plain characters at the start of a regular expression, which every match has too.
+fn literal_prefix(regex: &str) -> String {
+    let mut prefix = String::new();
+    if regex.contains('|') {
+        return prefix;
+    }
+    let mut rest = regex.chars().peekable();
+    while let Some(next) = rest.next() {
+        match next {
+            '\\' if rest.next_if_eq(&'.').is_some() => prefix.push('.'),
+            _ if next.is_alphanumeric() || "_-".contains(next) => prefix.push(next),
+            // These make the character before them optional.
+            '?' | '*' | '{' => {
+                prefix.pop();
+                break;
+            }
+            _ => break,
+        }
+    }
+    prefix
 }
 
 impl Pattern {
@@ -134,6 +161,22 @@ mod tests {
         let chosen = selection(&["orders", "pay.*"], &[".*-test"]);
         assert!(chosen.contains("orders") && chosen.contains("payments"));
         assert!(!chosen.contains("orders-2") && !chosen.contains("pay-test"));
+    }
+
+    #[test]
+    fn the_prefix_of_a_pattern_is_what_all_its_names_begin_with() {
+        let patterns = [
+            "app-.*",
+            r"shop\.[a-z]+",
+            "apps?-1",
+            "a|b",
+            "(?i)app",
+            "plain",
+        ];
+        let prefixes = selection(&patterns, &[".*test.*"]).prefixes();
+        assert_eq!(prefixes, ["app-", "shop.", "app", "", ""]);
+        assert_eq!(selection(&[], &[]).prefixes(), [""]);
+        assert!(selection(&patterns, &[".*"]).prefixes().is_empty());
     }
 
     #[test]

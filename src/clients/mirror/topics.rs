@@ -137,7 +137,7 @@ impl TopicKeeper {
                 None if self.own_copies.contains(name) => {}
                 None if present.is_some() && has_opposite => {
                     let why = "both sides have it, and topics are mirrored in the other direction too, \
-                               so the one at the target may be the original";
+                               so the one at the target may be the original. If it is not, delete it there";
                     problems.insert(name.clone(), why.to_owned());
                 }
                 None if present.is_some_and(|it| it.id == original.id) => {
@@ -164,9 +164,9 @@ impl TopicKeeper {
             let why = match end {
                 _ if self.links.contains_key(&name) => continue,
                 Ok(0) => continue,
-                Ok(_) => "the target has a topic of this name with records of its own. Delete \
-                          that one, or leave it out with --exclude-topics. If the source is its \
-                          promoted copy, run `barnabas mirror reverse`"
+                Ok(_) => "the target has a topic of this name with records of its own. Are the two \
+                          sides exchanged? If the source is its promoted copy, run `barnabas mirror \
+                          reverse`. Otherwise delete that topic, or leave it out with --exclude-topics"
                     .to_owned(),
                 Err(why) => refused("the target cannot say whether it is empty", &why),
             };

@@ -186,24 +186,34 @@ fn a_deny_of_everything_still_closes_a_topic_to_its_readers() {
     skip_unless_barnabas!();
     let pair = Pair::start_with(AS_SUPER_USER, GUARDED);
     let (mut source, mut target) = pair.connect();
-    source.create_topic("t", 1);
+    for topic in ["t", "t.promoted"] {
+        source.create_topic(topic, 1);
+    }
     let own = [
         "ANONYMOUS Allow Alter Cluster",
-        "ANONYMOUS Allow All Topic t",
+        "ANONYMOUS Allow All Topic t...",
     ];
     create(&mut target, &own);
     let earlier = ["bob Allow Read Topic t"];
     create(&mut source, &earlier);
-    let mirror = pair.sites.start("--topics t --acls --interval 100ms");
+    let mirror = pair.sites.start("--topics t.+,t --acls --interval 100ms");
     expect(&mut target, &[&own, &earlier]);
+    let promote = "promote --source-server SOURCE --quiet-time 100ms --acls --topics";
+    pair.sites
+        .expect(&format!("{promote} t.promoted --execute"), 0, &[]);
 
-    let denial = "* Deny All Topic t";
+    let denial = "* Deny All Topic t...";
     create(&mut source, &[denial]);
     let parts = ["* Deny Read Topic t", "* Deny Delete Topic t"];
     expect(&mut target, &[&own, &earlier, &parts]);
     wait_for_output(&mirror, "only Read and Delete are denied there");
     write(&mut source, "t", "a", 0..3);
     wait_for_end(&mut target, "t", 3);
+    let words = [
+        "the target gets the ACL [DENY User:*",
+        "If it only freezes the source",
+    ];
+    pair.sites.expect(&format!("{promote} t"), 0, &words);
     acls::delete(&mut source, rule(denial));
     expect(&mut target, &[&own, &earlier]);
 }
@@ -229,7 +239,7 @@ fn a_topic_gets_no_records_while_the_target_lacks_an_acl_that_protects_it() {
     for topic in ["old", "new"] {
         let is_held = |status: &Value| {
             let text = status.to_string();
-            text.contains("its records wait for its ACLs; not all ACLs are copied")
+            text.contains("its records wait for its ACLs, and are not counted meanwhile; not all ACLs are copied")
         };
         assert_eq!(
             pair.sites.wait_for_status(topic, is_held)["state"],
@@ -243,6 +253,12 @@ fn a_topic_gets_no_records_while_the_target_lacks_an_acl_that_protects_it() {
     }
     assert_eq!(target.end_offset("old", 0), 1);
     assert_eq!(target.end_offset("new", 0), 0);
+    let cause = ["reported: its records wait for its ACLs"];
+    pair.sites
+        .expect("promote --topics old --allow-loss", 0, &cause);
+    let planned = "promote --topics old --source-server SOURCE --quiet-time 100ms --timeout 100ms";
+    pair.sites
+        .expect(planned, 1, &["reports: its records wait for its ACLs"]);
 
     for text in protections {
         acls::delete(&mut source, rule(text));
@@ -250,6 +266,21 @@ fn a_topic_gets_no_records_while_the_target_lacks_an_acl_that_protects_it() {
     for topic in ["old", "new"] {
         assert_copied(&mut source, &mut target, topic);
     }
+}
+
+#[test]
+fn no_topic_gets_records_while_the_acls_cannot_be_compared() {
+    skip_unless_barnabas!();
+    let pair = Pair::start_with(AS_SUPER_USER, GUARDED);
+    let (mut source, mut target) = pair.connect();
+    source.create_topic("t", 1);
+    let _mirror = pair.sites.start("--topics t --acls");
+    write(&mut source, "t", "a", 0..1);
+    wait_for_end(&mut target, "t", 1);
+    create(&mut target, &["ann Allow Alter Cluster"]);
+    let problem = "are not counted meanwhile; not all ACLs are copied: --acls needs Alter";
+    pair.sites
+        .wait_for_status("t", |it| it.to_string().contains(problem));
 }
 
 #[test]

@@ -128,7 +128,10 @@ fn a_source_that_hides_all_groups_is_not_taken_for_one_without_groups() {
     let promote = format!("promote {MIRROR} --quiet-time 100ms");
     let refusal = [advice, "No topic is promoted"];
     sites.expect(&format!("{promote} --execute"), 1, &refusal);
+    sites.expect(&format!("{promote} --exclude-groups .*test.*"), 1, &refusal);
     sites.expect(&format!("{promote} --exclude-groups .*"), 0, &[]);
+    grant(&mut source, &["Allow Describe Group app-..."]);
+    sites.expect(&format!("{promote} --groups app-.*"), 0, &["0 groups"]);
 
     grant(&mut source, &["Allow Describe Group g..."]);
     sites.wait_for_status("t", |it| it["state"] == "copying");
@@ -136,4 +139,50 @@ fn a_source_that_hides_all_groups_is_not_taken_for_one_without_groups() {
     sites.expect(&promote, 0, &["may describe only some groups"]);
     let typo = ["the group gg has no offsets in these topics"];
     sites.expect(&format!("{promote} --groups g,gg"), 0, &typo);
+}
+
+#[test]
+fn a_right_to_a_group_that_is_revoked_later_is_reported() {
+    skip_unless_barnabas!();
+    let guarded = [AUTHORIZER, ALLOW_EVERYONE];
+    let pair = Pair::start_with(&guarded, &guarded);
+    let (mut source, mut target) = pair.connect();
+    source.create_topic("t", 1);
+    write(&mut source, "t", "a", 0..3);
+    for group in ["first", "second"] {
+        commit(&mut source, group, "t", 1);
+    }
+    grant(
+        &mut source,
+        &["Allow Alter Cluster", "Deny Describe Cluster"],
+    );
+    let sites = &pair.sites;
+    let mirror = sites.start("--topics t --groups first,sec.*,typo");
+    wait_for_output(&mirror, "the group typo has no offsets");
+    for group in ["first", "second"] {
+        wait_for_commit(&mut target, group, "t", 1);
+    }
+    let wait_for_problem = |words: &str| {
+        sites.wait_for_status("t", |it| {
+            it["state"] == "waiting" && it.to_string().contains(words)
+        })
+    };
+
+    let at_target = "Deny All Group first";
+    grant(&mut target, &[at_target]);
+    commit(&mut source, "first", "t", 2);
+    wait_for_problem("needs Read on a group at the target");
+    acls::delete(&mut target, acl(at_target));
+    sites.wait_for_status("t", |it| it["state"] == "copying");
+
+    grant(&mut source, &["Deny All Group second"]);
+    let hidden = "the group second: the mirror needs Describe on it at the source";
+    wait_for_problem(hidden);
+    let promote = format!("promote {MIRROR} --quiet-time 100ms --execute");
+    sites.expect(&promote, 1, &[hidden]);
+    sites.expect(
+        &format!("{promote} --exclude-groups second"),
+        0,
+        &["writable now"],
+    );
 }

@@ -84,7 +84,7 @@ impl Plan {
             if !operators.is_empty() && stops_every_mirror(denial) {
                 skipped.push(denial);
                 plan.withheld.push(denial.clone());
-                substituted.extend(substitutes(denial));
+                substituted.extend(substitutes(denial, &chosen.scope.copied));
             } else if denial.principal != EVERYONE && operators.contains(&*denial.principal) {
                 plan.withheld.push(denial.clone());
             } else {
@@ -213,20 +213,40 @@ fn stops_every_mirror(denial: &Acl) -> bool {
     denial.principal == EVERYONE && denial.host == WILDCARD && needed.contains(&denial.operation)
 }
 
-/// The parts of a DENY of everything that do not stop the mirror. Without them, an ALLOW that was
-/// copied earlier would still let users read the topic.
-pub(super) fn substitutes(denial: &Acl) -> Vec<Acl> {
-    let is_total = is_denial(denial)
-        && denial.resource_type == ResourceType::TOPIC
-        && denial.operation == OperationCode::ALL;
-    if !is_total || !stops_every_mirror(denial) {
+/// Whether a DENY takes every right to its topics from everyone.
+pub(super) fn closes_topics(acl: &Acl) -> bool {
+    is_denial(acl)
+        && acl.resource_type == ResourceType::TOPIC
+        && acl.operation == OperationCode::ALL
+        && stops_every_mirror(acl)
+}
+
+/// The parts of a DENY that [`closes_topics`] which do not stop the mirror. Without them, an ALLOW
+/// that was copied earlier would still let users read. They name each copied topic, since a prefix
+/// would also close those that are promoted.
+fn substitutes(denial: &Acl, copied: &BTreeSet<String>) -> Vec<Acl> {
+    if !closes_topics(denial) {
         return Vec::new();
     }
-    let part = |operation| Acl {
-        operation,
-        ..denial.clone()
+    let of_topic = |name: &String| {
+        [OperationCode::READ, OperationCode::DELETE].map(|operation| Acl {
+            operation,
+            pattern_type: PatternType::LITERAL,
+            resource_name: name.clone(),
+            ..denial.clone()
+        })
     };
-    vec![part(OperationCode::READ), part(OperationCode::DELETE)]
+    covered(denial, copied).flat_map(of_topic).collect()
+}
+
+/// Whether a DENY stops producers or all consumers of these topics, as one does that freezes the
+/// source before a move.
+pub(super) fn may_be_freeze(acl: &Acl, topics: &BTreeSet<String>) -> bool {
+    let stops_clients = [OperationCode::ALL, OperationCode::WRITE].contains(&acl.operation)
+        || (acl.operation == OperationCode::READ && acl.principal == EVERYONE);
+    let is_for_topics = acl.resource_type == ResourceType::TRANSACTIONAL_ID
+        || (acl.resource_type == ResourceType::TOPIC && covers_any(acl, topics));
+    is_denial(acl) && stops_clients && is_for_topics
 }
 
 /// Whether a DENY refuses something that an ALLOW grants or implies.

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
-use super::acl_plan::{Chosen, Plan, describe, substitutes};
+use super::acl_plan::{Chosen, Plan, closes_topics, describe, may_be_freeze};
 use super::scope::{Scope, cluster_id, connect, fail_on};
 use barnabas_admin::acls::AclFilter;
 use barnabas_admin::groups::GroupFilter;
@@ -47,9 +47,9 @@ impl AclCopier {
     ) -> Result<Self, String> {
         let mut source = connect("the source", source).await?;
         let mut target = connect("the target", target).await?;
-        read("the source", &mut source).await?;
+        read("the source", "Describe", &mut source).await?;
         check_right_to_alter(&mut target).await?;
-        read("the target", &mut target).await?;
+        read("the target", "Alter", &mut target).await?;
         Ok(Self {
             source_cluster_id: cluster_id("the source", &mut source).await?,
             source,
@@ -63,12 +63,12 @@ impl AclCopier {
     }
 
     async fn plan(&mut self, scope: &Scope) -> Result<Plan, String> {
-        let at_source = read("the source", &mut self.source).await?;
+        let at_source = read("the source", "Describe", &mut self.source).await?;
         // An empty cluster in place of a lost one would seem to have revoked everything.
         if cluster_id("the source", &mut self.source).await? != self.source_cluster_id {
             return Err("another cluster has taken the address of the source".to_owned());
         }
-        let at_target = read("the target", &mut self.target).await?;
+        let at_target = read("the target", "Alter", &mut self.target).await?;
         let chosen = Chosen {
             scope,
             groups: &self.groups,
@@ -85,7 +85,7 @@ impl AclCopier {
     /// What differs between the two sides now. It changes nothing.
     pub(super) async fn compare(&mut self, scope: &Scope) -> Result<Vec<String>, String> {
         let plan = self.plan(scope).await?;
-        let mut remarks = remarks_on(&plan);
+        let mut remarks = remarks_on_move(&plan, scope);
         remarks.extend(plan.missing.first().map(|first| {
             format!(
                 "the target lacks {}, such as {}. With --execute, they are copied first",
@@ -96,7 +96,7 @@ impl AclCopier {
         Ok(remarks)
     }
 
-    /// Copies the changes, and holds back the records of topics that a failed one leaves exposed.
+    /// Copies the changes, and holds back the records of topics that a failure may leave exposed.
     /// `grace` is how long a DENY stays after the source has revoked it.
     pub(super) async fn copy(
         &mut self,
@@ -104,7 +104,8 @@ impl AclCopier {
         grace: Duration,
         mirror: &MirrorHandle,
     ) -> Result<(), String> {
-        let mut plan = self.plan(scope).await?;
+        let hold_all = |_: &String| mirror.acls_compared(&scope.copied, &scope.copied);
+        let mut plan = self.plan(scope).await.inspect_err(hold_all)?;
         self.log_remarks(&plan);
         let applied = self.apply(&plan, grace).await;
         // After a failure, the next plan shows which of the changes have had their effect.
@@ -119,7 +120,7 @@ impl AclCopier {
     pub(super) async fn copy_once(&mut self, scope: &Scope) -> Result<Vec<String>, String> {
         let plan = self.plan(scope).await?;
         self.apply(&plan, Duration::ZERO).await?;
-        Ok(remarks_on(&plan))
+        Ok(remarks_on_move(&plan, scope))
     }
 
     async fn apply(&mut self, plan: &Plan, grace: Duration) -> Result<(), String> {
@@ -180,10 +181,26 @@ impl AclCopier {
     }
 }
 
+/// Like [`remarks_on`], with the ACLs that may stop the applications after their move.
+fn remarks_on_move(plan: &Plan, scope: &Scope) -> Vec<String> {
+    let freezes = plan
+        .wanted
+        .iter()
+        .filter(|it| may_be_freeze(it, &scope.copied));
+    let freezes = freezes.take(NAMED_MAX).map(|it| {
+        format!(
+            "the target gets the ACL {}, and keeps it after the promotion. If it only freezes the \
+             source, delete it at the target then",
+            describe(it)
+        )
+    });
+    freezes.chain(remarks_on(plan)).collect()
+}
+
 /// One sentence for each of the first ACLs that differ between the sides on purpose.
 fn remarks_on(plan: &Plan) -> Vec<String> {
     let withheld = plan.withheld.iter().take(NAMED_MAX).map(|it| {
-        let why = if !substitutes(it).is_empty() {
+        let why = if closes_topics(it) {
             "it would lock out an operator of the target. So only Read and Delete are denied there"
         } else if it.permission == Permission::DENY {
             "it would lock out an operator of the target. So it restricts nobody there"
@@ -199,7 +216,8 @@ fn remarks_on(plan: &Plan) -> Vec<String> {
     withheld.chain(foreign).collect()
 }
 
-async fn read(side: &str, admin: &mut Admin) -> Result<BTreeSet<Acl>, String> {
+/// `right` is the one that the mirror needs on this side's cluster.
+async fn read(side: &str, right: &str, admin: &mut Admin) -> Result<BTreeSet<Acl>, String> {
     match admin.describe_acls(AclFilter::ALL).await {
         Ok(acls) => Ok(acls.into_iter().collect()),
         Err(ClientError::Refused {
@@ -209,7 +227,7 @@ async fn read(side: &str, admin: &mut Admin) -> Result<BTreeSet<Acl>, String> {
         Err(ClientError::Refused {
             code: ErrorCode::ClusterAuthorizationFailed,
             ..
-        }) => Err(format!("--acls needs Describe on the cluster at {side}")),
+        }) => Err(format!("--acls needs {right} on the cluster at {side}")),
         Err(why) => Err(format!("{side} does not list its ACLs: {why}")),
     }
 }

@@ -21,7 +21,7 @@ pub(super) struct CopyArgs {
     source: SourceArgs,
     #[command(flatten)]
     target: TargetArgs,
-    /// The topics to copy, as regular expressions for whole names, separated by commas.
+    /// The topics to copy: names, or regular expressions for whole names, separated by commas.
     #[arg(
         long,
         alias = "topic",

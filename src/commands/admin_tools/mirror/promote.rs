@@ -166,8 +166,14 @@ fn losses(state: &TopicState, now_ms: i64) -> Vec<String> {
              Records from before then may be lost too.",
             utc(newest)
         ),
-        None => format!("{name}: no broker has a report on how complete it is."),
+        None => format!(
+            "{name}: no broker has a report on how complete it is. It may have no records at all."
+        ),
     }];
+    if !report.problem.is_empty() {
+        let why = printable(&report.problem);
+        lines.push(format!("The mirror has last reported: {why}."));
+    }
     for it in &report.partitions {
         let end = state
             .partitions

@@ -91,7 +91,8 @@ fn text(topics: &[&MirroredTopic], refused: BTreeMap<&str, &str>) -> String {
     {
         problems.push(
             "No mirror reports on the topics in the state \"no mirror\", so more records may be \
-             missing. Start `barnabas mirror`."
+             missing. Start `barnabas mirror`. If it runs, see its log: it needs Write on a topic to \
+             report on it."
                 .to_owned(),
         );
     }
