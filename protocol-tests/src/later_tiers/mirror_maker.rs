@@ -5,6 +5,7 @@ use std::path::Path;
 use std::process::Command;
 
 use crate::KafkaRelease;
+use crate::applications::jars_of;
 use crate::process::RunningProgram;
 use crate::tools::tools_dir;
 
@@ -19,34 +20,33 @@ const JAVA_OPTIONS: [&str; 7] = [
     "-XX:MaxInlineLevel=15",
 ];
 
-/// Each of these is 2 or 3 by default.
-const FOR_SINGLE_BROKERS: &str = "
-replication.factor = 1
-checkpoints.topic.replication.factor = 1
-heartbeats.topic.replication.factor = 1
-offset-syncs.topic.replication.factor = 1
-config.storage.replication.factor = 1
-offset.storage.replication.factor = 1
-status.storage.replication.factor = 1
-";
+/// The prefixes of its options `replication.factor`, each of which is 2 or 3 by default.
+const KINDS_OF_TOPICS: [&str; 7] = [
+    "",
+    "checkpoints.topic.",
+    "heartbeats.topic.",
+    "offset-syncs.topic.",
+    "config.storage.",
+    "offset.storage.",
+    "status.storage.",
+];
 
-/// Starts it between two clusters of one broker each. Its file is written to `directory`.
-pub fn start(directory: &Path, properties: &str) -> RunningProgram {
-    let jars = tools_dir().join("mirror-maker");
-    assert!(
-        jars.exists(),
-        "{} does not exist: run scripts/install-test-tools mirror-maker",
-        jars.display()
-    );
+/// Starts it with this many replicas for each topic. Its file is written to `directory`.
+pub fn start(directory: &Path, properties: &str, replicas: i16) -> RunningProgram {
+    let factors = KINDS_OF_TOPICS.map(|it| format!("\n{it}replication.factor = {replicas}"));
     let file = directory.join("mm2.properties");
-    fs::write(&file, format!("{properties}{FOR_SINGLE_BROKERS}")).unwrap();
+    fs::write(&file, format!("{properties}{}", factors.concat())).unwrap();
     let logging = tools_dir().join("log4j2-tools.properties");
     let kafka = KafkaRelease::V4_1.jars();
     let mut java = Command::new("java");
     java.args(JAVA_OPTIONS);
     java.arg(format!("-Dlog4j2.configurationFile={}", logging.display()));
     java.arg("-cp");
-    java.arg(format!("{}/*:{}/*", kafka.display(), jars.display()));
+    java.arg(format!(
+        "{}/*:{}",
+        kafka.display(),
+        jars_of("mirror-maker").display()
+    ));
     java.arg("org.apache.kafka.connect.mirror.MirrorMaker");
     RunningProgram::start("MirrorMaker 2", java.arg(file))
 }

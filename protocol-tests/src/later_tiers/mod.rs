@@ -1,6 +1,7 @@
 //! The parts of the harness that the first tier does not need, and so does not compile. The root of
 //! the crate exports them. Their own tests are in the second tier.
 
+pub mod applications;
 pub mod azurite;
 pub mod browser;
 pub mod callgrind;
@@ -18,6 +19,7 @@ pub mod minio;
 pub mod mirror_maker;
 pub mod network;
 pub mod older_kafka;
+pub mod postgres;
 pub mod prometheus;
 pub mod recording_proxy;
 pub mod shop;

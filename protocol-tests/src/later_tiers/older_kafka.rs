@@ -5,13 +5,12 @@
 
 use std::fs;
 use std::path::Path;
-use std::process::Command;
 
 use crate::Broker;
+use crate::applications::{jars_of, java_with};
 use crate::failure::set_up;
 use crate::ports::free_port;
 use crate::process::{RunningProgram, TOOL_LIMIT};
-use crate::tools::tools_dir;
 
 /// The client properties for [`OlderKafka::sasl_address`]. Only ACLs give this user rights.
 pub const READER_PROPERTIES: &str = "security.protocol=SASL_PLAINTEXT\nsasl.mechanism=PLAIN\n\
@@ -95,15 +94,8 @@ impl Drop for OlderKafka {
 }
 
 fn start_server(release: &str, class: &str, file: &Path, properties: &str) -> RunningProgram {
-    let jars = tools_dir().join("older-kafka").join(release);
-    assert!(
-        jars.exists(),
-        "{} does not exist: run scripts/install-test-tools older-kafka",
-        jars.display()
-    );
     fs::write(file, properties).unwrap();
-    let mut java = Command::new("java");
-    java.args(["-Xmx512m", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC"]);
-    java.arg("-cp").arg(jars.join("*")).arg(class).arg(file);
+    let mut java = java_with(&[jars_of(&format!("older-kafka/{release}"))]);
+    java.arg(class).arg(file);
     RunningProgram::start(class, &mut java)
 }

@@ -13,6 +13,8 @@
 )]
 
 mod administration;
+#[cfg(feature = "later-tiers")]
+mod applications;
 mod clients;
 mod clusters;
 mod console;

@@ -30,7 +30,7 @@ fn committed_records_and_groups_arrive() {
     let settings = Page::read("deploy/leave.md").blocks_in("properties")[0]
         .replace("old:9092", &barnabas.bootstrap())
         .replace("new:9092", &kafka.bootstrap());
-    let copier = mirror_maker::start(kafka.directory(), &settings);
+    let copier = mirror_maker::start(kafka.directory(), &settings, 1);
     let offset_of = |group| stable_offset(&mut Connection::open(&kafka), group, "transactions");
     let wait_for_end = |group| {
         poll(LIMIT, || offset_of(group).filter(|it| *it == 15));

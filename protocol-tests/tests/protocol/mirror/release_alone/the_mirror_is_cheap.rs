@@ -85,7 +85,7 @@ fn compare(source: &Broker, address: &str) {
              tasks.max = 4\n",
             target.bootstrap()
         );
-        mirror_maker::start(target.directory(), &settings)
+        mirror_maker::start(target.directory(), &settings, 1)
     });
     assert!(ours.cpu_micros_per_record <= theirs.cpu_micros_per_record / 4.0);
     assert!(ours.records_per_second >= theirs.records_per_second);
