@@ -32,6 +32,11 @@ jobs:
             command: scripts/fuzz
           - name: Stress tests
             command: BARNABAS_STRESS_SEEDS=2000 cargo test --profile seeds --package barnabas-os stress_
+          - name: Sanitizers
+            command: |
+              rustup component add rust-src
+              BARNABAS_STRESS_SEEDS=200 scripts/sanitize address
+              BARNABAS_STRESS_SEEDS=200 scripts/sanitize thread
           - name: New seeds of clusters
             command: scripts/cluster-seeds 5000 "$((GITHUB_RUN_NUMBER * 5000))"
           - name: New seeds of crashes
