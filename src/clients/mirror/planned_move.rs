@@ -125,7 +125,8 @@ impl PlannedMove {
     ) -> Result<(), String> {
         let names = BTreeSet::from_iter(promotion.names());
         let is_promoted = |name: &str| names.contains(name);
-        // If this misses a group that the source shows, the copy of its offsets still fails.
+        // A failure is ignored: the user needs rights at the target only for the groups that move,
+        // and `copy_offsets` checks those.
         let at_target = read_offsets(&mut promotion.target, &self.groups, &is_promoted).await;
         let only_there = &groups_of(&at_target.offsets) - &groups_of(&state.offsets);
         check_visible(&mut self.source, &Vec::from_iter(only_there)).await
