@@ -175,7 +175,7 @@ impl FileCache {
         let increase = |count| (count < self.limits.pinned).then_some(count + 1);
         let count = &self.pinned_count;
         count
-            .fetch_update(Ordering::Relaxed, Ordering::Relaxed, increase)
+            .try_update(Ordering::Relaxed, Ordering::Relaxed, increase)
             .is_ok()
     }
 

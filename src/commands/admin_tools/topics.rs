@@ -579,7 +579,7 @@ fn parse_topic_id(text: &str) -> Result<Option<Uuid>, Exception> {
         Exception::illegal_argument(match why {
             DecodeError::InvalidByte(_, byte) => format!("Illegal base64 character {byte:x}"),
             DecodeError::InvalidLength(_)
-            | DecodeError::InvalidLastSymbol(..)
+            | DecodeError::InvalidLastSymbol { .. }
             | DecodeError::InvalidPadding => "Last unit does not have enough valid bits".to_owned(),
         })
     })?;

@@ -112,46 +112,60 @@ impl PartedLock {
 }
 
 // SAFETY: a reader holds one of the used parts, and a writer holds all of them exclusively. A guard
-// stays on its thread, whose index does not change meanwhile, so it unlocks what it has locked.
+// stays on its thread, whose index does not change meanwhile, so it unlocks what it has locked. The
+// guard of a part has no state and no destructor, so a new one can stand for it.
 unsafe impl lock_api::RawRwLock for PartedLock {
     const INIT: Self = Self([const { Padded(parking_lot::RawRwLock::INIT) }; LOCK_PARTS_MAX]);
 
-    type GuardMarker = GuardNoSend;
+    type SharedGuard = GuardNoSend;
+    type ExclusiveGuard = GuardNoSend;
 
-    fn lock_shared(&self) {
-        self.own_part().lock_shared();
+    fn lock_shared(&self) -> GuardNoSend {
+        self.own_part().lock_shared()
     }
 
-    fn try_lock_shared(&self) -> bool {
+    fn try_lock_shared(&self) -> Option<GuardNoSend> {
         self.own_part().try_lock_shared()
     }
 
-    unsafe fn unlock_shared(&self) {
+    unsafe fn unlock_shared(&self, guard: GuardNoSend) {
         // SAFETY: the caller holds a shared lock, which is that of this thread's part.
-        unsafe { self.own_part().unlock_shared() }
+        unsafe { self.own_part().unlock_shared(guard) }
     }
 
-    fn lock_exclusive(&self) {
+    fn lock_exclusive(&self) -> GuardNoSend {
         // All writers lock the parts in the same order, so two of them cannot deadlock.
-        self.used_parts().for_each(|part| part.lock_exclusive());
+        for part in self.used_parts() {
+            part.lock_exclusive();
+        }
+        GuardNoSend::new()
     }
 
-    fn try_lock_exclusive(&self) -> bool {
-        let Some(busy) = self.used_parts().position(|it| !it.try_lock_exclusive()) else {
-            return true;
+    fn try_lock_exclusive(&self) -> Option<GuardNoSend> {
+        let is_busy = |part: &parking_lot::RawRwLock| part.try_lock_exclusive().is_none();
+        let Some(busy) = self.used_parts().position(is_busy) else {
+            return Some(GuardNoSend::new());
         };
         for part in self.used_parts().take(busy) {
             // SAFETY: the parts before the busy one were just locked.
-            unsafe { part.unlock_exclusive() }
+            unsafe { part.unlock_exclusive(GuardNoSend::new()) }
         }
-        false
+        None
     }
 
-    unsafe fn unlock_exclusive(&self) {
+    unsafe fn unlock_exclusive(&self, _: GuardNoSend) {
         for part in self.used_parts() {
             // SAFETY: the caller holds the exclusive lock, which is that of all used parts.
-            unsafe { part.unlock_exclusive() }
+            unsafe { part.unlock_exclusive(GuardNoSend::new()) }
         }
+    }
+
+    fn is_locked(&self) -> bool {
+        self.used_parts().any(|part| part.is_locked())
+    }
+
+    fn is_locked_exclusive(&self) -> bool {
+        self.used_parts().all(|part| part.is_locked_exclusive())
     }
 }
 
@@ -221,9 +235,12 @@ mod tests {
         let last = worker_count() - 1;
         let written = lock.write();
         assert!(on_worker(last, || lock.try_read().is_none()));
+        assert!(lock.is_locked_exclusive());
         drop(written);
+        assert!(!lock.is_locked());
         on_worker(last, || {
             let _read = lock.read();
+            assert!(lock.is_locked() && !lock.is_locked_exclusive());
             let other = || lock.try_write().is_none() && lock.try_read().is_some();
             assert!(thread::scope(|scope| scope.spawn(other).join().unwrap()));
         });

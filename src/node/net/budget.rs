@@ -64,7 +64,7 @@ impl RequestBudget {
     pub(super) fn try_reserve(self: &Arc<Self>, bytes: usize) -> Option<ReservedBytes> {
         let frame_bytes = i64::try_from(bytes).ok()?;
         if let Some(left) = &self.free_bytes {
-            let taken = left.fetch_update(Ordering::AcqRel, Ordering::Acquire, |left| {
+            let taken = left.try_update(Ordering::AcqRel, Ordering::Acquire, |left| {
                 (left > 0).then_some(left - frame_bytes)
             });
             taken.ok()?;

@@ -274,7 +274,7 @@ impl MemoryAccount {
     /// Adds `bytes` to the use unless that then exceeds `limit`.
     fn take_within(&self, bytes: usize, limit: usize) -> bool {
         let add = |used: usize| Some(used.saturating_add(bytes)).filter(|it| *it <= limit);
-        self.used.fetch_update(SeqCst, SeqCst, add).is_ok()
+        self.used.try_update(SeqCst, SeqCst, add).is_ok()
     }
 
     fn release(&self, holder: Holder, bytes: usize) {

@@ -22,7 +22,7 @@ impl Partition {
         // The directory is borrowed, because a clone would write to a reference count that all its
         // partitions share. The lock cannot make this thread wait: `set_dir` writes it only while
         // holding the lock of the log, which this thread has.
-        let dir = self.dir.read_recursive();
+        let dir = self.dir.read();
 
         // The append counts as an operation on the disk. If it hangs, the monitor of the directory
         // notices that, and gives the other tasks of this worker a new thread.
@@ -32,7 +32,7 @@ impl Partition {
 
     /// Whether [`Self::write_inline`] would run an append now.
     pub(super) fn may_write_inline(&self) -> bool {
-        self.try_lock_log().is_some() && self.dir.read_recursive().watch.allows_inline_write()
+        self.try_lock_log().is_some() && self.dir.read().watch.allows_inline_write()
     }
 
     /// Locks the log if an append need not wait for the lock or a sync.
@@ -86,7 +86,7 @@ impl Partition {
     /// Whether a lookup may run on the current thread. On a slow disk it may not, even for data in
     /// the page cache, because a write that hangs can hold the lock of an index.
     pub(super) fn is_disk_working(&self) -> bool {
-        self.dir.read_recursive().watch.is_working()
+        self.dir.read().watch.is_working()
     }
 
     /// Runs a lookup on the current thread, if it needs only the page cache.

@@ -110,7 +110,7 @@ impl Partition {
         let count_down = |left: u8| left.checked_sub(1);
         let is_skipped = || {
             skips
-                .fetch_update(Ordering::Relaxed, Ordering::Relaxed, count_down)
+                .try_update(Ordering::Relaxed, Ordering::Relaxed, count_down)
                 .is_ok()
         };
         if is_compressed && (records.len() > COMPRESSED_BYTES_MAX || is_skipped()) {

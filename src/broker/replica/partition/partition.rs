@@ -10,7 +10,7 @@ use std::sync::atomic::{AtomicBool, AtomicI32, AtomicI64, AtomicU8, AtomicUsize,
 use std::sync::{Arc, OnceLock};
 use std::time::Instant;
 
-use parking_lot::{Mutex, MutexGuard, RwLock};
+use parking_lot::{Mutex, MutexGuard, RecursiveRwLock};
 use tokio::sync::Notify;
 
 use super::compaction_lock::CompactionLock;
@@ -101,7 +101,7 @@ pub struct Partition {
     pub name: TopicPartition,
     pub topic_id: TopicId,
     pub local_node: NodeId,
-    pub(super) dir: RwLock<Arc<LogDir>>,
+    pub(super) dir: RecursiveRwLock<Arc<LogDir>>,
     /// The log directory that the metadata names for this replica.
     assigned_dir: Mutex<Option<DirectoryId>>,
     is_eligible_copy: AtomicBool,
@@ -191,7 +191,7 @@ impl Partition {
             local_node: node,
             reader,
             log: log.log,
-            dir: RwLock::new(log.dir),
+            dir: RecursiveRwLock::new(log.dir),
             is_eligible_copy: AtomicBool::new(false),
             assigned_dir: Mutex::default(),
             transition: Mutex::default(),
@@ -237,7 +237,7 @@ impl Partition {
     pub fn dir(&self) -> Arc<LogDir> {
         // An inline append calls this while it already holds a read lock. A plain `read` could
         // deadlock there if a writer were waiting.
-        self.dir.read_recursive().clone()
+        self.dir.read().clone()
     }
 
     /// Changes the log directory after a move. The caller holds the lock of the log.

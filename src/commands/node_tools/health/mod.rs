@@ -95,8 +95,12 @@ pub fn run(args: &HealthArgs) -> ExitCode {
     match checked {
         Ok(answer) if answer.is_yes && answer.lines.is_empty() => ExitCode::SUCCESS,
         Ok(answer) => {
-            print_failure(answer.to_string().trim_end());
-            ExitCode::from(u8::from(!answer.is_yes))
+            let failure = print_failure(answer.to_string().trim_end());
+            if answer.is_yes {
+                ExitCode::SUCCESS
+            } else {
+                failure
+            }
         }
         Err(why) => print_failure(&why),
     }
