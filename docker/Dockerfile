@@ -6,7 +6,7 @@
 #
 # scripts/image creates the same image from a local build and without a registry.
 
-ARG BUILD_IMAGE=rust:1.95-bookworm
+ARG BUILD_IMAGE=rust:1.100-bookworm
 
 FROM ${BUILD_IMAGE} AS build
 RUN apt-get update \

@@ -10,7 +10,7 @@ permissions:
   contents: read
 
 env:
-  RUST_VERSION: '1.95'
+  RUST_VERSION: '1.100'
 
 jobs:
   tag:
@@ -84,6 +84,7 @@ jobs:
       - uses: actions/checkout@v5
         with:
           persist-credentials: false
+      - uses: ./.github/actions/toolchains
       - uses: actions/download-artifact@v4
         with:
           pattern: '{linux,darwin}-*'
@@ -108,11 +109,8 @@ jobs:
       - uses: actions/checkout@v5
         with:
           persist-credentials: false
-      # The runners have the other tools in their PATH.
-      - uses: actions/setup-go@v6
-        with:
-          go-version: stable
-          cache: false
+      # The runners have Gradle in their PATH.
+      - uses: ./.github/actions/toolchains
       - uses: actions/download-artifact@v4
         with:
           name: releases

@@ -19,7 +19,7 @@ concurrency:
 
 env:
   # Each release of Rust has new lints, so the version is fixed.
-  RUST_VERSION: '1.95'
+  RUST_VERSION: '1.100'
 
 jobs:
   linux:
@@ -40,7 +40,7 @@ jobs:
           path: ${{ runner.temp }}/cache
           key: >-
             ${{ env.TEST_COMMAND }} ${{ env.RUST_VERSION }}
-            ${{ hashFiles('Cargo.*', 'scripts/install-test-tools', 'scripts/stock-tools/*', '**/go.sum', '**/*.go',
+            ${{ hashFiles('.ci/Dockerfile', 'Cargo.*', 'scripts/install-test-tools', 'scripts/stock-tools/*', '**/go.sum', '**/*.go',
             '**/package-lock.json', '**/pom.xml', '**/requirements.txt') }}
       - name: Run the tests as root on Debian 12
         run: CACHE_DIRECTORY="$RUNNER_TEMP/cache" .ci/in-container bash -c "$TEST_COMMAND"
@@ -73,6 +73,7 @@ jobs:
           rustup default "$RUST_VERSION"
           brew install bash kcat openssl@3
           echo "$(brew --prefix openssl@3)/bin" >>"$GITHUB_PATH"
+      - uses: ./.github/actions/toolchains
       - run: cargo build --locked
       - run: scripts/smoke-test target/debug/barnabas
       - name: Build the packages with the bash and the tools of macOS
