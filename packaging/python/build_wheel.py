@@ -19,11 +19,11 @@ name = f"{project['name']}-{version}"
 record = f"{name}.dist-info/RECORD"
 metadata = {
     "METADATA": [
-        "Metadata-Version: 2.1",
+        "Metadata-Version: 2.4",
         f"Name: {project['name']}",
         f"Version: {version}",
         f"Summary: {project['description']}",
-        f"License: {project['license']['text']}",
+        f"License-Expression: {project['license']}",
         *(f"License-File: {Path(it).name}" for it in licences),
         f"Requires-Python: {project['requires-python']}",
         *(f"Classifier: {it}" for it in project["classifiers"]),

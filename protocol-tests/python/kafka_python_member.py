@@ -25,7 +25,7 @@ class Listener(ConsumerRebalanceListener):
 
 
 def seek_to_committed(consumer):
-    """Avoids a bug of kafka-python 3.0.12, which drops an assignment that arrives between two polls.
+    """Avoids a bug of kafka-python 3.0.13, which drops an assignment that arrives between two polls.
 
     It then keeps its position in a partition that another member has read in the meantime.
     """

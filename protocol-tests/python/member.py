@@ -19,7 +19,7 @@ SESSION_TIMEOUT_MS = int(os.environ["SESSION_TIMEOUT_MS"])
 
 
 def subscribe_kafka_python(consumer, topic, listener):
-    """Subscribes to an existing topic and waits for its metadata, which avoids a bug of kafka-python 3.0.12.
+    """Subscribes to an existing topic and waits for its metadata, which avoids a bug of kafka-python 3.0.13.
 
     A group leader that has assigned partitions without that metadata joins again when it arrives. If a poll times out
     during this rebalance, later polls find no reason to join and never complete it, with Apache Kafka as well.

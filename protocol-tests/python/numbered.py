@@ -13,6 +13,6 @@ def number_of(topic, partition, got):
     words = (got or b"").split(b" ")
     try:
         number = int(words[2])
-    except (IndexError, ValueError):
+    except IndexError, ValueError:
         return -1
     return number if got == value(topic, partition, number) else -1

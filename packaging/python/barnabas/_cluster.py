@@ -1,7 +1,5 @@
 """Starts a cluster or attaches to one, and runs the tests that share it."""
 
-from __future__ import annotations
-
 import os
 import sys
 import uuid
@@ -9,7 +7,7 @@ import warnings
 from collections.abc import Iterable, Iterator, Mapping
 from contextlib import contextmanager
 from http.client import HTTPException
-from typing import TYPE_CHECKING, Literal
+from typing import Literal, Self
 
 from ._controls import Controls
 from ._errors import BarnabasError, BarnabasWarning
@@ -17,9 +15,6 @@ from ._http import Lease, send
 from ._printed import Printed, read_lines
 from ._probe import check_address
 from ._process import Process
-
-if TYPE_CHECKING:
-    from typing import Self
 
 # By this name, an attached cluster refuses to be two clusters of one process.
 _PROCESS = uuid.uuid4().hex

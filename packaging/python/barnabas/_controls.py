@@ -1,7 +1,5 @@
 """The methods that wrap the control API."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping
 from datetime import timedelta

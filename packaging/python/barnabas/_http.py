@@ -1,7 +1,5 @@
 """The calls of the control API, and the leases that last as long as a call."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """The lines NAME=VALUE with which a cluster describes itself."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from dataclasses import dataclass, field
 

@@ -1,7 +1,5 @@
 """The process of a cluster that this package has started."""
 
-from __future__ import annotations
-
 import os
 import platform
 import shutil

@@ -1,7 +1,5 @@
 """The fixtures `barnabas` and `shared_barnabas`. A failed test gets the log and the report of its cluster."""
 
-from __future__ import annotations
-
 import threading
 from collections.abc import Generator, Iterator
 from typing import Any, NamedTuple
@@ -71,11 +69,12 @@ def _turn_on_shared_barnabas(request: pytest.FixtureRequest) -> Iterator[None]:
         yield
 
 
-@pytest.hookimpl(hookwrapper=True)
-def pytest_runtest_makereport(item: pytest.Item) -> Generator[None, Any, None]:
-    report = (yield).get_result()
+@pytest.hookimpl(wrapper=True)
+def pytest_runtest_makereport(item: pytest.Item) -> Generator[None, pytest.TestReport, pytest.TestReport]:
+    report = yield
     if report.failed and (use := _use_of(item)):
         report.sections.extend(use.cluster._explanation(use.log_start).items())
+    return report
 
 
 @pytest.hookimpl(optionalhook=True, tryfirst=True)

@@ -92,7 +92,7 @@ fn every_package_and_the_image_have_the_licences() {
            cat wheel/*.dist-info/{METADATA,entry_points.txt} package/package.json META-INF/maven/*/*/pom.xml"#,
     );
     for expected in [
-        "\nLicense: Apache-2.0\n",
+        "\nLicense-Expression: Apache-2.0\n",
         "\nLicense-File: NOTICES.txt\n",
         "\n[console_scripts]\nbarnabas = ",
         r#""license": "Apache-2.0""#,
