@@ -117,7 +117,7 @@ func TestAServerOutlivesItsLastReference(t *testing.T) {
 		t.Fatal(err)
 	}
 	url := server.ControlURL
-	for round := 0; round < 10; round++ {
+	for range 10 {
 		runtime.GC()
 		time.Sleep(50 * time.Millisecond)
 	}

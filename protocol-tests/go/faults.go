@@ -20,8 +20,7 @@ func (last *lastThrottle) OnBrokerThrottle(_ kgo.BrokerMetadata, span time.Durat
 }
 
 func printStep(name string, err error) {
-	var refusal *kerr.Error
-	if errors.As(err, &refusal) {
+	if refusal, ok := errors.AsType[*kerr.Error](err); ok {
 		fmt.Printf("%s: %d\n", name, refusal.Code)
 		return
 	}

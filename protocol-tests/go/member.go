@@ -6,7 +6,7 @@ import (
 	"context"
 	"fmt"
 	"os"
-	"sort"
+	"slices"
 	"strings"
 	"time"
 
@@ -18,7 +18,7 @@ func say(words ...any) {
 }
 
 func list(partitions []int32) string {
-	sort.Slice(partitions, func(one, other int) bool { return partitions[one] < partitions[other] })
+	slices.Sort(partitions)
 	words := make([]string, len(partitions))
 	for at, partition := range partitions {
 		words[at] = fmt.Sprint(partition)

@@ -136,7 +136,7 @@ mod release {
                chmod -x stages/*/barnabas
                "$SOURCE/scripts/release" collect v$VERSION stages releases
                (cd releases/v$VERSION && sha256sum --check SHA256SUMS)
-               PATH=$TOOLS/go/toolchain/bin:$PATH "$SOURCE/scripts/try-packages" v$VERSION releases pip maven go"#,
+               "$SOURCE/scripts/try-packages" v$VERSION releases pip maven go"#,
         );
     }
 }

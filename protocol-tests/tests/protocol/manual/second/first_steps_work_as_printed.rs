@@ -8,7 +8,7 @@ use std::process::Command;
 
 use protocol_tests::broker::binary;
 use protocol_tests::failure::set_up;
-use protocol_tests::installation::{tests_dir, tools_dir};
+use protocol_tests::installation::tests_dir;
 use protocol_tests::page::{Page, Step};
 use protocol_tests::process::run;
 use protocol_tests::wait::LIMIT;
@@ -39,8 +39,7 @@ impl Reader {
             skip(&format!("namespaces cannot be made here: {}", tried.stderr));
             return None;
         }
-        let mut path = vec![tools_dir().join("go/toolchain/bin")];
-        path.extend(std::env::split_paths(&std::env::var_os("PATH").unwrap()));
+        let mut path: Vec<_> = std::env::split_paths(&std::env::var_os("PATH").unwrap()).collect();
         path.retain(|directory| !directory.join("barnabas").exists());
         let path = std::env::join_paths(path).unwrap().into_string().unwrap();
         let directory = tempfile::tempdir().unwrap();

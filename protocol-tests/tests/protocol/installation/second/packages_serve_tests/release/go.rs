@@ -14,7 +14,6 @@ fn project() -> Project {
         r#"mkdir packaging examples
            tar -xf ./*.tar.gz --strip-components 1 -C packaging
            cp -r "$SOURCE/examples/go" examples
-           export PATH=$TOOLS/go/toolchain/bin:$PATH GOTOOLCHAIN=auto
            for module in packaging examples; do go test -C $module/go -c -o ../test; done"#,
     )
 }
