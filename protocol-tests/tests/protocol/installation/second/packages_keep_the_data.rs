@@ -270,12 +270,18 @@ mod release {
     }
 }
 
-/// The shipped binary has its symbols beside it. Any other is first split in the same way.
+/// The shipped binary has its symbols beside it. Any other is first split in the same way. Only
+/// `scripts/static-binary` asks the linker for a build id, which not every GCC adds by default.
 #[test]
 fn the_packaged_symbols_name_the_functions_of_the_stripped_binary() {
     skip_unless_barnabas!();
     let directory = tempfile::tempdir().unwrap();
     let commands = r#"
+        if ! readelf --notes "$BINARY" | grep -q 'Build ID'; then
+          printf '\4\0\0\0\10\0\0\0\3\0\0\0GNU\0barnabas' >note
+          objcopy --add-section .note.gnu.build-id=note "$BINARY" with-build-id
+          BINARY=with-build-id
+        fi
         [ -f "$BINARY.debug" ] || BINARY=$("$SCRIPTS/split-symbols" "$BINARY" split)
         "$SCRIPTS/package" --binary "$BINARY" --output . --only symbols >&2
         gunzip -c barnabas-*.debug.gz >barnabas.debug
