@@ -18,8 +18,15 @@ use crate::process::{TOOL_LIMIT, run};
 const BROKER_LOGGING: &str = "log4j2-broker.properties";
 const TOOL_LOGGING: &str = "log4j2-tools.properties";
 
-/// Runs a class with exactly these options. Measurements use it, so that Kafka starts as it does
-/// for its users.
+/// Kafka's codecs load native libraries and use `sun.misc.Unsafe`. Without these options, Java adds
+/// a warning about each to the output of a tool.
+pub(crate) const ACCESS_OPTIONS: [&str; 2] = [
+    "--enable-native-access=ALL-UNNAMED",
+    "--sun-misc-unsafe-memory-access=allow",
+];
+
+/// Runs a class with no other tuning than these options. Measurements use it, so that Kafka starts as
+/// it does for its users.
 pub fn java(logging_config: &str, options: &[&str], class: &str, arguments: &[&str]) -> Command {
     let mut command = virtual_machine(KafkaRelease::selected(), logging_config, options, None);
     command.arg(class).args(arguments);
@@ -70,7 +77,7 @@ fn quick_machine(
     });
     command.arg(format!("-XX:SharedArchiveFile={}", archive.display()));
     // An archive that does not fit is ignored, and must not add a warning to a tool's output.
-    command.args(["-Xshare:auto", "-Xlog:cds*=off"]);
+    command.args(["-Xshare:auto", "-Xlog:cds*=off,aot*=off"]);
     command
 }
 
@@ -90,6 +97,7 @@ fn virtual_machine(
     }
     let mut command = Command::new("java");
     command
+        .args(ACCESS_OPTIONS)
         .args(options)
         .arg(format!("-Dlog4j2.configurationFile={}", logging.display()))
         .arg("-cp")

@@ -4,6 +4,7 @@ use std::env::join_paths;
 use std::path::PathBuf;
 use std::process::Command;
 
+use crate::java::ACCESS_OPTIONS;
 use crate::tools::tools_dir;
 
 /// The entry of a class path for all jars in a directory of the tools, such as `older-kafka/2.8`.
@@ -23,6 +24,7 @@ pub fn jars_of(directory: &str) -> PathBuf {
 pub fn java_with(class_path: &[PathBuf]) -> Command {
     let logging = tools_dir().join("log4j2-tools.properties");
     let mut java = Command::new("java");
+    java.args(ACCESS_OPTIONS);
     java.args(["-Xmx1g", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC"]);
     java.arg(format!("-Dlog4j2.configurationFile={}", logging.display()));
     java.arg("-cp").arg(join_paths(class_path).unwrap());

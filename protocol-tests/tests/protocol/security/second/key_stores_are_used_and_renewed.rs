@@ -110,7 +110,7 @@ fn the_documented_stores_and_options_work() {
         } else {
             "client"
         };
-        let key = "-genkeypair -alias own -keyalg RSA -validity 30 -dname";
+        let key = "-genkeypair -alias own -keyalg RSA -keysize 2048 -validity 30 -dname";
         stores.keytool(&keys, &format!("{key} CN={name}"));
         stores.keytool(&trust, "-importcert -alias CARoot -file ca-cert");
         stores.keytool(&keys, "-certreq -alias own -file cert-file");
