@@ -1,14 +1,11 @@
 // Gives each test its turn on a shared cluster, through the runner's `beforeEach` and `afterEach`.
 "use strict";
 
-// Fake timers replace the global function, but not this one.
-const { setTimeout } = require("node:timers");
 const { currentTest } = require("./runners");
 const { supervise } = require("./supervise");
 
 // The wait for a turn can last as long as the tests of all other workers.
 const HOOK_TIMEOUT_MS = 600_000;
-const OUTCOME_INTERVAL_MS = 5;
 
 /** @typedef {import("./types").Barnabas} Barnabas */
 /** @typedef {import("./runners").RunnerTest} RunnerTest */
@@ -51,26 +48,18 @@ function holdTurn(cluster, test) {
   const controller = new AbortController();
   /** @type {(() => void) | undefined} */
   let pass;
-  /** @type {Promise<unknown>} */
-  let ended;
-  const begun = new Promise((resolve, reject) => {
-    function hold() {
-      holders.add(holder);
-      resolve(undefined);
-      return new Promise((resolve) => (pass = () => resolve(undefined)));
-    }
-    /** @param {AbortSignal} signal */
-    const begin = async (signal) => ({ cluster, turn: await cluster.beginTest({ signal }) });
-    ended = supervise(begin, hold, controller.signal, test)
-      .catch(reject)
-      .finally(() => holders.delete(holder));
-  });
+  const { promise: begun, resolve, reject } = Promise.withResolvers();
+  function hold() {
+    holders.add(holder);
+    resolve(undefined);
+    return new Promise((resolve) => (pass = () => resolve(undefined)));
+  }
+  /** @param {AbortSignal} signal */
+  const begin = async (signal) => ({ cluster, turn: await cluster.beginTest({ signal }) });
+  const ended = supervise(begin, hold, controller.signal, test)
+    .catch(reject)
+    .finally(() => holders.delete(holder));
   async function end() {
-    if (pass && test?.isOutcomePending?.()) {
-      // The runner goes on, and its next test waits for the lease.
-      setTimeout(end, OUTCOME_INTERVAL_MS).unref();
-      return;
-    }
     // Without `pass`, the test is still waiting for its turn.
     if (pass) pass();
     else controller.abort();

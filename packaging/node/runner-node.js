@@ -48,8 +48,6 @@ function currentTest(context) {
     signal: test.signal,
     hasFailed,
     hasEnded: hasFailed,
-    // Node.js 18 records the outcome only after `afterEach`.
-    isOutcomePending: () => !test.passed && !hasFailed(),
     needsEventLoop: enclosingIds.some((it) => Number.isFinite(it.timeout)),
     onEnd(hook) {
       // In the scope of a test, `after` adds a hook to that test. A hook has no parent, and no hooks of its own.

@@ -13,7 +13,6 @@ const vitestRunner = require("./runner-vitest");
  * @property {boolean} [isOneOfSeveral] Whether the failure of a concurrent test also counts as that of this one.
  * @property {() => boolean} hasFailed
  * @property {() => boolean} hasEnded Whether the runner has stopped waiting for the test's function.
- * @property {() => boolean} [isOutcomePending] Whether `hasFailed` may still change in `afterEach`.
  * @property {AbortSignal} [signal] Is aborted when the test may have ended.
  * @property {(hook: () => Promise<void>) => void} [onEnd] Makes the runner wait for a hook after this test.
  * @property {boolean} [needsEventLoop] Whether the time-out fires only if something else keeps the process alive.

@@ -2,7 +2,7 @@
 // Tests in parallel each start a container of the image, write records and read them with KafkaJS. Prints the
 // milliseconds of each test until the container had started, and until all records were read.
 // The directory CERTIFICATES has the files server.pfx and ca.pem for the test with SASL_SSL.
-// With testcontainers 12.2.2, these modules do not wait for their broker, so package.json names an earlier version.
+// With testcontainers 12.2.2 to 12.2.4, these modules do not wait for their broker, so package.json names 12.2.1.
 "use strict";
 
 const { deepStrictEqual, rejects } = require("node:assert");

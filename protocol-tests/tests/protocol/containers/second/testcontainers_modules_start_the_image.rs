@@ -115,12 +115,7 @@ mod release {
             openssl.args(export.split(' ')).current_dir(&directory);
             run("openssl", &mut openssl, b"", LIMIT).expect_success();
             let tools = tools_dir().join("node-testcontainers");
-            let runtime = tools.join("runtime/bin/node");
-            let mut command = Command::new(if runtime.exists() {
-                runtime
-            } else {
-                "node".into()
-            });
+            let mut command = Command::new("node");
             command
                 .arg(source("node/testcontainers/modules.js"))
                 .arg(directory.path())
