@@ -331,6 +331,25 @@ fn the_tools_can_be_listed_without_being_installed() {
 }
 
 #[test]
+fn an_old_toolchain_stops_the_installation_of_the_tools() {
+    let directory = tempfile::tempdir().unwrap();
+    let tools = directory.path().join("tools");
+    let mut shell = Command::new("bash");
+    let script = r#"printf '#!/bin/sh\necho Python 3.9.2\n' >python3
+                    chmod +x python3
+                    PATH=$PWD:$PATH "$0""#;
+    shell.args(["-ec", script]).current_dir(&directory);
+    shell.arg(tests_dir().join("../scripts/install-test-tools"));
+    shell.env("BARNABAS_TEST_TOOLS", &tools);
+    let output = run("the script", &mut shell, b"", Duration::from_secs(120));
+    let text = output.all_text();
+    assert_eq!(output.status.code(), Some(1), "{text}");
+    assert!(text.contains("Python 3.15 or newer is needed"), "{text}");
+    assert!(text.contains("/python3 is 3.9.2"), "{text}");
+    assert!(!tools.exists());
+}
+
+#[test]
 fn the_cluster_script_runs_three_nodes_and_keeps_their_data() {
     const LIMIT: Duration = Duration::from_secs(90);
     skip_unless_barnabas!();
@@ -435,7 +454,7 @@ mod release {
     fn an_invalid_file_fails_the_linter_of_its_language() {
         skip_unless_barnabas!();
         let copy = ScriptsCopy::new();
-        copy.write_executable("protocol-tests/go/go.mod", "module test\n\ngo 1.21\n");
+        copy.write_executable("protocol-tests/go/go.mod", "module test\n\ngo 1.27\n");
         for (language, path, text, fault) in [
             (
                 "python",
