@@ -4,7 +4,7 @@ use std::fs;
 
 use protocol_tests::skip_unless_barnabas;
 
-use super::packaging_directory::{PackagingDirectory, VERSION};
+use super::packaging_directory::{ADD_BUILD_ID, PackagingDirectory, VERSION};
 use crate::installation::source;
 
 /// Returns the lines of a job of the workflow for tags.
@@ -127,8 +127,8 @@ mod release {
     #[test]
     fn pip_maven_and_go_install_the_collected_files_by_the_notes() {
         skip_unless_barnabas!();
-        PackagingDirectory::with_small_binaries().shell(
-            r#"linux=stages/linux-$(uname -m)
+        let commands = r#"
+               linux=stages/linux-$(uname -m)
                mkdir -p stages/darwin-arm64 $linux/system-sources
                mv mac stages/darwin-arm64/barnabas
                "$SOURCE/scripts/split-symbols" "$BINARY" $linux
@@ -136,7 +136,7 @@ mod release {
                chmod -x stages/*/barnabas
                "$SOURCE/scripts/release" collect v$VERSION stages releases
                (cd releases/v$VERSION && sha256sum --check SHA256SUMS)
-               "$SOURCE/scripts/try-packages" v$VERSION releases pip maven go"#,
-        );
+               "$SOURCE/scripts/try-packages" v$VERSION releases pip maven go"#;
+        PackagingDirectory::with_small_binaries().shell(&format!("{ADD_BUILD_ID}{commands}"));
     }
 }

@@ -14,6 +14,7 @@ use protocol_tests::wait::{LIMIT, wait_until};
 use protocol_tests::{skip, skip_unless_barnabas};
 use tempfile::TempDir;
 
+use super::packaging_directory::ADD_BUILD_ID;
 use crate::installation::source;
 
 /// Returns the paths of the Debian package and of the tarball.
@@ -270,26 +271,21 @@ mod release {
     }
 }
 
-/// The shipped binary has its symbols beside it. Any other is first split in the same way. Only
-/// `scripts/static-binary` asks the linker for a build id, which not every GCC adds by default.
+/// The shipped binary has its symbols beside it. Any other is first split in the same way.
 #[test]
 fn the_packaged_symbols_name_the_functions_of_the_stripped_binary() {
     skip_unless_barnabas!();
     let directory = tempfile::tempdir().unwrap();
     let commands = r#"
-        if ! readelf --notes "$BINARY" | grep -q 'Build ID'; then
-          printf '\4\0\0\0\10\0\0\0\3\0\0\0GNU\0barnabas' >note
-          objcopy --add-section .note.gnu.build-id=note "$BINARY" with-build-id
-          BINARY=with-build-id
-        fi
         [ -f "$BINARY.debug" ] || BINARY=$("$SCRIPTS/split-symbols" "$BINARY" split)
         "$SCRIPTS/package" --binary "$BINARY" --output . --only symbols >&2
         gunzip -c barnabas-*.debug.gz >barnabas.debug
         readelf --section-headers --wide "$BINARY"
         entry=$(readelf --file-header "$BINARY" | sed -n 's/^ *Entry point address: *//p')
         addr2line --functions --exe barnabas.debug "$entry""#;
+    let commands = format!("{ADD_BUILD_ID}{commands}");
     let mut shell = Command::new("sh");
-    shell.args(["-ec", commands]).current_dir(&directory);
+    shell.args(["-ec", &commands]).current_dir(&directory);
     shell.env("BINARY", binary().canonicalize().unwrap());
     shell.env("SCRIPTS", source("scripts")).env("LC_ALL", "C");
     let text = run("symbols", &mut shell, b"", LIMIT)

@@ -14,6 +14,16 @@ use crate::installation::source;
 
 pub(super) const VERSION: &str = env!("CARGO_PKG_VERSION");
 
+/// Commands after which `$BINARY` has a build id. Only `scripts/static-binary` asks the linker for one,
+/// and not every GCC adds it by default.
+pub(super) const ADD_BUILD_ID: &str = r#"
+    if ! readelf --notes "$BINARY" | grep 'Build ID' >/dev/null; then
+      printf '\4\0\0\0\10\0\0\0\3\0\0\0GNU\0barnabas' >note
+      objcopy --add-section .note.gnu.build-id=note "$BINARY" with-build-id
+      BINARY=with-build-id
+    fi
+"#;
+
 pub(super) struct PackagingDirectory(TempDir);
 
 impl PackagingDirectory {
