@@ -10,20 +10,20 @@
     <dependency>
       <groupId>com.squareup.wire</groupId>
       <artifactId>wire-schema-jvm</artifactId>
-      <version>6.4.5</version>
+      <version>7.2.2</version>
     </dependency>
     <!-- This contains Confluent's Java client for Avro. -->
     <dependency>
       <groupId>org.apache.flink</groupId>
       <artifactId>flink-sql-avro-confluent-registry</artifactId>
-      <version>2.1.0</version>
+      <version>2.3.0</version>
       <exclusions><exclusion><groupId>*</groupId><artifactId>*</artifactId></exclusion></exclusions>
     </dependency>
     <!-- The others contain public .proto files. -->
     <dependency>
       <groupId>com.google.api.grpc</groupId>
       <artifactId>proto-google-common-protos</artifactId>
-      <version>2.59.2</version>
+      <version>2.85.0</version>
     </dependency>
     <dependency>
       <groupId>io.envoyproxy.controlplane</groupId>
@@ -34,7 +34,7 @@
     <dependency>
       <groupId>io.opentelemetry.proto</groupId>
       <artifactId>opentelemetry-proto</artifactId>
-      <version>1.9.0-alpha</version>
+      <version>1.11.0-alpha</version>
     </dependency>
   </dependencies>
 </project>

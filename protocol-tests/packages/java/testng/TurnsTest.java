@@ -1,7 +1,7 @@
-// Tests of TestNG on a shared cluster. Two of them fail on purpose.
+// Tests of TestNG on a shared cluster. Two of them fail on purpose. TestNG has deprecated its own assertions.
 
-import static org.testng.Assert.assertEquals;
-import static org.testng.Assert.fail;
+import static org.junit.jupiter.api.Assertions.assertEquals;
+import static org.junit.jupiter.api.Assertions.fail;
 
 import barnabas.junit.Barnabas;
 import barnabas.junit.TestTurn;
@@ -40,7 +40,7 @@ public class TurnsTest {
 
     @Test(priority = 1)
     void hasTheRecordOfTheSetUp() {
-        assertEquals(Records.read(kafka, "of-testng"), List.of("from the set-up"));
+        assertEquals(List.of("from the set-up"), Records.read(kafka, "of-testng"));
     }
 
     @Test(priority = 2)
@@ -56,6 +56,6 @@ public class TurnsTest {
 
     @Test(priority = 4)
     void hasNoRecords() {
-        assertEquals(Records.read(kafka, "of-testng"), List.of());
+        assertEquals(List.of(), Records.read(kafka, "of-testng"));
     }
 }

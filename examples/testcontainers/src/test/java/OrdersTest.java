@@ -76,7 +76,7 @@ class OrdersTest {
     static void advertiseThePublishedPorts() throws Exception {
         var ports = List.of(KAFKA.getMappedPort(9092), KAFKA.getMappedPort(9093), KAFKA.getMappedPort(9094));
         post("/advertised", "{'host': '127.0.0.1', 'ports': %s}".formatted(ports));
-        options = Map.of("bootstrap.servers", "127.0.0.1:" + ports.get(0));
+        options = Map.of("bootstrap.servers", "127.0.0.1:" + ports.getFirst());
     }
 
     @BeforeEach

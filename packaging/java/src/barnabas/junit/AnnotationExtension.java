@@ -14,7 +14,7 @@ import org.junit.platform.commons.support.AnnotationSupport;
 /**
  * Implements {@link BarnabasTest}: starts a cluster for the test or the class that first asks for one.
  *
- * <p>The cluster is in the store of that test or class, which closes it. JUnit does so by itself only from 5.13 on. A
+ * <p>The cluster is in the store of that test or class, which closes it. JUnit may be configured not to do so. A
  * cluster of Spring belongs to its application context, so it is never stored.
  */
 final class AnnotationExtension extends TurnCallbacks implements ParameterResolver, BeforeAllCallback {
@@ -65,13 +65,12 @@ final class AnnotationExtension extends TurnCallbacks implements ParameterResolv
         return Optional.ofNullable(store(context).get(settings(context), Barnabas.class));
     }
 
-    @SuppressWarnings("deprecation") // JUnit 5 has no other method.
     private Barnabas start(ExtensionContext context) {
         BarnabasTest settings = settings(context);
         BarnabasBuilder builder = BarnabasBuilder.of(settings);
         if (context.getTestMethod().isEmpty()) {
             // The constructors of parallel tests ask for the cluster of their class at the same time.
-            return store(context).getOrComputeIfAbsent(settings, it -> builder.startShared(), Barnabas.class);
+            return store(context).computeIfAbsent(settings, _ -> builder.startShared(), Barnabas.class);
         }
         Barnabas cluster = builder.startForOneTest();
         store(context).put(settings, cluster);

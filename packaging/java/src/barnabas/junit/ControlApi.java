@@ -47,9 +47,7 @@ final class ControlApi {
     /** Sends a wait from another thread. A read from a socket would ignore the interrupt of a test's time-out. */
     void waitFor(String format, Object... values) {
         var wait = new FutureTask<>(() -> call("POST", "/wait", json(format, values)));
-        Thread thread = new Thread(wait, "barnabas-wait");
-        thread.setDaemon(true);
-        thread.start();
+        Thread.ofPlatform().name("barnabas-wait").daemon().start(wait);
         try {
             wait.get();
         } catch (ExecutionException failure) {

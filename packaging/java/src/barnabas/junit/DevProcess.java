@@ -82,8 +82,6 @@ final class DevProcess {
     }
 
     private static void startThread(Runnable task) {
-        Thread thread = new Thread(task, "barnabas");
-        thread.setDaemon(true);
-        thread.start();
+        Thread.ofPlatform().name("barnabas").daemon().start(task);
     }
 }

@@ -86,7 +86,7 @@ final class Lease {
         }
         try {
             api.query("DELETE", "/leases/" + id);
-        } catch (IllegalStateException ignored) {
+        } catch (IllegalStateException _) {
             // The cluster may be gone. If it is not, closing the connection releases the lease too.
         } finally {
             connection.disconnect();

@@ -24,7 +24,7 @@ final class Probe {
         byte[] response;
         try {
             response = exchange(address, HexFormat.of().parseHex(lease.required("PROBE_REQUEST")));
-        } catch (IOException ignored) {
+        } catch (IOException _) {
             // Only a response is proof. A test may have stopped the broker, or its clients may run on another host.
             return;
         }

@@ -256,7 +256,7 @@ mod release {
     fn maven_runs_the_quarkus_example_and_shows_a_warning() {
         skip_unless_barnabas!();
         let installation = format!(
-            r#"{MAVEN} org.apache.maven.plugins:maven-install-plugin:3.1.3:install-file -Dfile="$(echo barnabas-junit-*.jar)""#
+            r#"{MAVEN} org.apache.maven.plugins:maven-install-plugin:3.2.0:install-file -Dfile="$(echo barnabas-junit-*.jar)""#
         );
         let project = Project::with_package("jar", &installation);
         let output = project.run(&format!(
