@@ -8,7 +8,6 @@ use std::path::Path;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use openraft::Vote;
 use openraft::storage::{RaftLogStorage, RaftLogStorageExt};
 
 use barnabas_base::{DirectoryId, NodeId, Uuid};
@@ -24,7 +23,8 @@ use barnabas_protocol::records::batch::{Batch, BatchHeader};
 use super::driver;
 use super::quorum_test::{decode_records, option_record};
 use super::raft::entry::{Entry, EntryContent, EntryId, log_id, term_of};
-use super::raft::store::{LogStore, election_from_vote};
+use super::raft::store::{LogStore, election_from_vote, replace_log_before};
+use super::raft::vote::Vote;
 use super::raft::voter_requests::save_received_snapshot;
 use super::rpc::wire::{EntryPosition, InstallSnapshotRequest};
 use super::settings::Settings;
@@ -260,7 +260,7 @@ impl CrashTest {
         self.append_entries(vec![entry]).await
     }
 
-    async fn save_vote(&mut self, vote: Vote<i32>) -> bool {
+    async fn save_vote(&mut self, vote: Vote) -> bool {
         // A crash during the write may leave the old or the new vote.
         let last = self.expected_states.last();
         if last.is_none_or(|last| last.vote != self.now.vote) {
@@ -287,10 +287,10 @@ impl CrashTest {
             return false;
         }
         let from = self.now.committed + self.rng.next_below(uncommitted);
-        let id = self.entry_id(from);
+        let last_kept = from.checked_sub(1).map(|index| self.entry_id(index));
         self.now.log.truncate(from);
         self.now.durable = self.now.durable.min(from);
-        self.parts.store.truncate(id).await.is_ok()
+        self.parts.store.truncate_after(last_kept).await.is_ok()
     }
 
     fn entry_id(&self, index: usize) -> EntryId {
@@ -357,7 +357,8 @@ impl CrashTest {
         };
         let last = self.entry_id(self.now.log.len() - 1);
         let saved = save_received_snapshot(&self.parts.shared, &message);
-        if saved.is_err() || self.parts.store.purge(last).await.is_err() {
+        let replaced = saved.and_then(|_| replace_log_before(&self.parts.shared, last));
+        if replaced.is_err() || self.parts.store.purge(last).await.is_err() {
             return false;
         }
         self.now.durable = self.now.log.len();

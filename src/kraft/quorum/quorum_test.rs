@@ -623,8 +623,7 @@ async fn a_journal_accepts_appends_only_in_its_own_leader_epoch() {
         voters: None,
         stale: stale_flag.clone(),
     };
-    let response = running.raft.client_write_ff(stale).await.unwrap();
-    response.await.unwrap().unwrap();
+    running.raft.client_write(stale).await.unwrap();
     assert!(stale_flag.is_set());
     assert_eq!(option_value(&node.image(), "a"), None);
     assert_eq!(*node.quorum.high_watermark().borrow(), 2);

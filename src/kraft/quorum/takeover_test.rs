@@ -170,8 +170,6 @@ async fn a_vote_depends_on_the_offset_and_not_on_the_index() {
     let voters = LocalTransport::default();
     voters.start_first_voter(dir.path(), 0, 0).await;
     voters.commit_first_batches().await;
-    // openraft refuses every vote for a millisecond after an append.
-    clock::sleep(Duration::from_millis(5)).await;
     let last = |index, end_offset| EntryPosition {
         index,
         end_offset,

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use openraft::network::{RPCOption, RaftNetwork, RaftNetworkFactory};
+use openraft::network::{RPCOption, RaftNetworkFactory, RaftNetworkV2};
 use openraft::raft::AppendEntriesRequest;
 use parking_lot::Mutex;
 use tokio::sync::watch;
@@ -23,6 +23,7 @@ use barnabas_protocol::records::checksum::crc32c;
 use barnabas_state_machine::journal::Journal;
 
 use super::quorum_test::option_record;
+use super::raft::network::Network;
 use super::rpc::peers::{Peers, RequestError, ResponseFuture, VoterTransport, decode_response};
 use super::rpc::rejection::RejectedRequest;
 use super::rpc::wire::{
@@ -412,11 +413,11 @@ async fn a_late_append_for_a_removed_voter_still_names_its_directory() {
     let voters = LocalTransport::default();
     voters.start_first_voter(dir.path(), 0, 0).await;
     let sent = Arc::new(SentHeaders::default());
-    let mut peers = Peers::new(sent.clone(), voters.running.lock()[&1].shared.clone());
+    let peers = Peers::new(sent.clone(), voters.running.lock()[&1].shared.clone());
 
     // The log has no voter 4, as after its removal.
     let former = Member::new(Uuid([7; 16]), Vec::new());
-    let mut client = peers.new_client(4, &former).await;
+    let mut client = Network::new(peers).new_client(4, &former).await;
     let heartbeat = AppendEntriesRequest {
         vote: VoteState::in_epoch(1).to_raft_vote(),
         prev_log_id: None,

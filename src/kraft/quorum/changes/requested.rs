@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use futures_util::future::join_all;
+use openraft::rt::WatchReceiver;
 
 use super::probe::probe;
 use super::rules::{Absence, VoterChange, change_in_progress};
@@ -137,7 +138,7 @@ impl QuorumView {
             return;
         };
         let has_whole_log = || {
-            let last = running.raft.metrics().borrow().last_log_index;
+            let last = running.raft.metrics().borrow_watched().last_log_index;
             running.matched_indexes().get(&successor.0).copied() >= last
         };
         self.wait_briefly(has_whole_log).await;

@@ -1,15 +1,16 @@
 //! Converts between the messages of `rpc::wire` and the votes, log ids and responses of openraft.
 
-use openraft::Vote;
-use openraft::raft::{AppendEntriesResponse, VoteResponse};
+use openraft::raft::{AppendError, AppendResult, VoteResponse};
 
-use super::entry::{EntryId, epoch_of, log_id, term_of};
+use super::entry::{EntryId, RaftTypes, epoch_of, log_id, term_of};
 use super::store::election_from_vote;
+use super::vote::{Ballot, Vote};
 use crate::rpc::wire::{AppendBatchesResponse, EntryPosition, GrantVoteResponse, VoteState};
 use crate::storage::log::MetadataLog;
+use barnabas_base::NodeId;
 
-impl From<&Vote<i32>> for VoteState {
-    fn from(vote: &Vote<i32>) -> Self {
+impl From<&Vote> for VoteState {
+    fn from(vote: &Vote) -> Self {
         let election = election_from_vote(vote);
         Self {
             epoch: election.epoch,
@@ -20,14 +21,11 @@ impl From<&Vote<i32>> for VoteState {
 }
 
 impl VoteState {
-    pub(crate) fn to_raft_vote(&self) -> Vote<i32> {
+    pub(crate) fn to_raft_vote(&self) -> Vote {
         let term = term_of(self.epoch);
         let candidate = [self.leader, self.voted].into_iter().find(|id| *id >= 0);
         Vote {
-            leader_id: openraft::LeaderId {
-                term,
-                voted_for: candidate,
-            },
+            leader_id: Ballot::in_term(term, candidate.map(NodeId)),
             committed: self.leader >= 0,
         }
     }
@@ -36,7 +34,7 @@ impl VoteState {
     /// openraft stores such a vote as this voter's own, although this voter has never compared its
     /// log with that candidate's. Apache Kafka, started on this directory, would then grant that
     /// vote.
-    pub(crate) fn to_later_vote(&self) -> Vote<i32> {
+    pub(crate) fn to_later_vote(&self) -> Vote {
         let mut vote = self.clone();
         vote.voted = -1;
         vote.to_raft_vote()
@@ -62,32 +60,26 @@ impl EntryPosition {
 }
 
 impl AppendBatchesResponse {
-    pub(crate) fn new(response: &AppendEntriesResponse<i32>, log: &MetadataLog) -> Self {
-        let mut out = Self::default();
-        match response {
-            AppendEntriesResponse::Success => {}
-            AppendEntriesResponse::PartialSuccess(matched) => {
-                out.outcome = Self::PARTIAL_SUCCESS;
-                out.matched = EntryPosition::new(*matched, log);
-            }
-            AppendEntriesResponse::Conflict => out.outcome = Self::CONFLICT,
-            AppendEntriesResponse::HigherVote(vote) => out = Self::with_later_vote(vote.into()),
+    pub(crate) fn new(result: &AppendResult<RaftTypes>) -> Self {
+        match result {
+            Ok(_) => Self::default(),
+            Err(AppendError::Conflict { .. }) => Self {
+                outcome: Self::CONFLICT,
+                ..Self::default()
+            },
+            Err(AppendError::HigherVote(vote)) => Self::with_later_vote(vote.into()),
         }
-        out
     }
 
-    pub(crate) fn to_raft(&self) -> AppendEntriesResponse<i32> {
-        match self.outcome {
-            Self::SUCCESS => AppendEntriesResponse::Success,
-            Self::PARTIAL_SUCCESS => AppendEntriesResponse::PartialSuccess(self.matched.entry_id()),
-            Self::CONFLICT => AppendEntriesResponse::Conflict,
-            _ => AppendEntriesResponse::HigherVote(self.vote.to_later_vote()),
-        }
+    /// The vote of the other voter, if that ends the leadership of this one.
+    pub(crate) fn later_vote(&self) -> Option<Vote> {
+        let is_accepted = matches!(self.outcome, Self::SUCCESS | Self::CONFLICT);
+        (!is_accepted).then(|| self.vote.to_later_vote())
     }
 }
 
 impl GrantVoteResponse {
-    pub(crate) fn new(response: &VoteResponse<i32>, log: &MetadataLog) -> Self {
+    pub(crate) fn new(response: &VoteResponse<RaftTypes>, log: &MetadataLog) -> Self {
         Self {
             vote: (&response.vote).into(),
             granted: response.vote_granted,
@@ -95,7 +87,7 @@ impl GrantVoteResponse {
         }
     }
 
-    pub(crate) fn to_raft(&self) -> VoteResponse<i32> {
+    pub(crate) fn to_raft(&self) -> VoteResponse<RaftTypes> {
         VoteResponse {
             vote: if self.granted {
                 self.vote.to_raft_vote()

@@ -1,5 +1,6 @@
 //! Drives the state machine of `election/`: reports events to it and performs its actions.
-//! openraft's own timers are off, because it supports neither pre-votes nor resignation.
+//! openraft's own timers and pre-votes are off: they know nothing of lost disks, of closed
+//! connections, or of voters that run Apache Kafka.
 
 use std::future::{pending, ready};
 use std::sync::Arc;
@@ -7,13 +8,14 @@ use std::time::Duration;
 
 use futures_util::stream::FuturesUnordered;
 use futures_util::{FutureExt, StreamExt};
-use openraft::raft::VoteRequest;
-use openraft::{Raft, ServerState};
+use openraft::ServerState;
+use openraft::rt::WatchReceiver;
 use parking_lot::{MappedMutexGuard, Mutex, MutexGuard};
 use tokio::sync::{Notify, watch};
 
-use super::entry::{RaftTypes, epoch_of, log_id};
+use super::entry::{Raft, epoch_of, log_id};
 use super::errors::consensus_fault;
+use super::vote::request_vote;
 use crate::election::action::{ElectionAction, ElectionWarning, ResignationCause};
 use crate::election::facts::{OtherVoter, VoterFacts};
 use crate::election::pre_vote::PreVoteAnswer;
@@ -39,7 +41,7 @@ pub const NO_MAJORITY: &str = "a majority of the controllers is down or unreacha
 
 /// The elections of this voter.
 pub(crate) struct Elections {
-    raft: Raft<RaftTypes>,
+    raft: Raft,
     shared: Arc<Shared>,
     peers: Peers,
     tasks: Tasks,
@@ -56,12 +58,7 @@ struct RoleAndConnection {
 }
 
 impl Elections {
-    pub(super) fn new(
-        raft: Raft<RaftTypes>,
-        shared: Arc<Shared>,
-        peers: Peers,
-        tasks: Tasks,
-    ) -> Self {
+    pub(super) fn new(raft: Raft, shared: Arc<Shared>, peers: Peers, tasks: Tasks) -> Self {
         let state = RoleAndConnection {
             role: VoterRole::new(&shared.settings, clock::now()),
             connection: None,
@@ -83,7 +80,9 @@ impl Elections {
         if self.shared.is_only_voter() {
             // `start_raft` has already triggered the election of a single voter. Wait for the
             // result, so that the state machine does not start a second one.
-            let elected = server.wait_for(|it| it.state == ServerState::Leader).await;
+            let elected = server
+                .wait_until(|it| it.state == ServerState::Leader)
+                .await;
             elected.map(drop).map_err(|_| Fault::Ended)?;
         }
         let mut voters = self.shared.voters.subscribe();
@@ -164,7 +163,14 @@ impl Elections {
 
     /// The newest leader epoch that this voter has seen.
     pub(super) fn epoch(&self) -> i32 {
-        epoch_of(self.raft.server_metrics().borrow().vote.leader_id.term)
+        epoch_of(
+            self.raft
+                .server_metrics()
+                .borrow_watched()
+                .vote
+                .leader_id
+                .term,
+        )
     }
 
     /// Starts a campaign, in which this voter also asks the others what it may have lost.
@@ -239,7 +245,7 @@ impl Elections {
     fn facts(&self) -> VoterFacts {
         let (epoch, is_leader) = {
             let server = self.raft.server_metrics();
-            let now = server.borrow();
+            let now = server.borrow_watched();
             (
                 epoch_of(now.vote.leader_id.term),
                 now.state == ServerState::Leader,
@@ -312,7 +318,11 @@ impl Elections {
             epoch = of_kafka + 1;
         }
         info!(epoch, "this controller stands for election");
-        self.raft.trigger().elect().await.map_err(consensus_fault)
+        self.raft
+            .trigger()
+            .elect(false)
+            .await
+            .map_err(consensus_fault)
     }
 
     /// openraft has no command to resign, but a leader steps down when it enters a later epoch.
@@ -350,8 +360,8 @@ impl Elections {
         // the new epoch is newer than any entry, even one that is appended meanwhile.
         let newest = log_id(epoch, 0);
         let vote = VoteState::in_epoch(epoch).to_raft_vote();
-        let voted = self.raft.vote(VoteRequest::new(vote, Some(newest))).await;
-        Ok(voted.map_err(consensus_fault)?.vote_granted)
+        let response = request_vote(&self.raft, vote, Some(newest)).await?;
+        Ok(response.vote_granted)
     }
 
     /// Why the last election has failed, if this voter has warned of that.

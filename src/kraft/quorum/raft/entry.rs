@@ -10,13 +10,14 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use bytes::Bytes;
-use openraft::entry::{FromAppData, RaftEntry, RaftPayload};
-use openraft::impls::OneshotResponder;
-use openraft::{CommittedLeaderId, LogId, RaftLogId, RaftTypeConfig};
+use openraft::entry::RaftEntry;
+use openraft::impls::{BoxedErrorSource, InlineBatch, OneshotResponder};
+use openraft::{ChangeMembers, EntryPayload, LogId, OptionalSend, RaftTypeConfig};
 
 use super::runtime::RaftRuntime;
+use super::state_machine::StateMachine;
+use super::vote::{Ballot, LeaderTerm, Vote};
 use crate::storage::members::{Member, Members};
-use crate::storage::snapshot::SnapshotId;
 
 /// The type parameters for openraft.
 #[derive(Debug, Clone, Copy, Default, Eq, PartialEq, Ord, PartialOrd)]
@@ -27,14 +28,22 @@ impl RaftTypeConfig for RaftTypes {
     type R = ();
     type NodeId = i32;
     type Node = Member;
+    type Term = u64;
+    type LeaderId = Ballot;
+    type Vote = Vote;
+    type Membership = Members;
+    type MembershipEdit = ChangeMembers<i32, Member>;
+    type Payload = Payload;
     type Entry = Entry;
-    type SnapshotData = SnapshotId;
+    type Responder<T: OptionalSend + 'static> = OneshotResponder<Self, T>;
+    type Batch<T: OptionalSend + 'static> = InlineBatch<T>;
     type AsyncRuntime = RaftRuntime;
-    type Responder = OneshotResponder<Self>;
+    type ErrorSource = BoxedErrorSource;
 }
 
-pub(crate) type EntryId = LogId<i32>;
-pub(crate) type StorageError = openraft::StorageError<i32>;
+pub(crate) type Raft = openraft::Raft<RaftTypes, StateMachine>;
+pub(crate) type EntryId = LogId<LeaderTerm>;
+type Payload = EntryPayload<Proposal, Members>;
 
 /// A batch that the leader of `epoch` proposes to append at `base_offset`.
 #[derive(Debug)]
@@ -45,6 +54,12 @@ pub(crate) struct Proposal {
     /// The voters that the batch records, if it changes them.
     pub(crate) voters: Option<Members>,
     pub(crate) stale: StaleFlag,
+}
+
+impl fmt::Display for Proposal {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "a batch for offset {}", self.base_offset)
+    }
 }
 
 /// A flag that the log store sets when it replaces a proposed batch with a no-op, because the batch
@@ -91,55 +106,37 @@ impl Entry {
     }
 }
 
-impl RaftLogId<i32> for Entry {
-    fn get_log_id(&self) -> &EntryId {
-        &self.id
+impl RaftEntry for Entry {
+    type CommittedLeaderId = LeaderTerm;
+    type Payload = Payload;
+
+    fn new(id: EntryId, payload: Payload) -> Self {
+        let content = match payload {
+            Payload::Blank => EntryContent::Blank,
+            Payload::Normal(proposal) => EntryContent::Proposed(proposal),
+            Payload::Membership(members) => EntryContent::Membership(members),
+        };
+        Self { id, content }
     }
 
-    fn set_log_id(&mut self, id: &EntryId) {
-        self.id = *id;
-    }
-}
-
-impl RaftPayload<i32, Member> for Entry {
-    fn is_blank(&self) -> bool {
-        matches!(self.content, EntryContent::Blank)
+    fn log_id_parts(&self) -> (&LeaderTerm, u64) {
+        (&self.id.leader_id, self.id.index)
     }
 
-    fn get_membership(&self) -> Option<&Members> {
+    fn get_membership(&self) -> Option<Members> {
         match &self.content {
             EntryContent::Membership(members) | EntryContent::Stored(_, Some(members)) => {
-                Some(members)
+                Some(members.clone())
             }
             // A proposal from an earlier leadership is stored as a no-op, so openraft must not
             // adopt its voters.
             EntryContent::Proposed(proposal)
                 if term_of(proposal.epoch) == self.id.leader_id.term =>
             {
-                proposal.voters.as_ref()
+                proposal.voters.clone()
             }
             EntryContent::Blank | EntryContent::Proposed(_) | EntryContent::Stored(_, None) => None,
         }
-    }
-}
-
-impl RaftEntry<i32, Member> for Entry {
-    fn new_blank(id: EntryId) -> Self {
-        let content = EntryContent::Blank;
-        Self { id, content }
-    }
-
-    fn new_membership(id: EntryId, members: Members) -> Self {
-        let content = EntryContent::Membership(members);
-        Self { id, content }
-    }
-}
-
-impl FromAppData<Proposal> for Entry {
-    fn from_app_data(proposal: Proposal) -> Self {
-        let id = EntryId::default();
-        let content = EntryContent::Proposed(proposal);
-        Self { id, content }
     }
 }
 
@@ -163,7 +160,7 @@ impl fmt::Display for Entry {
 
 /// The Raft log id of the batch with this leader epoch and index.
 pub(crate) fn log_id(epoch: i32, index: u64) -> EntryId {
-    EntryId::new(CommittedLeaderId::new(term_of(epoch), 0), index)
+    EntryId::new(LeaderTerm::new(term_of(epoch)), index)
 }
 
 /// Converts a leader epoch to a Raft term; negative epochs (no epoch) become term 0.

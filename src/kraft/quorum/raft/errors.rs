@@ -1,8 +1,7 @@
 //! Turns the errors of openraft into faults, and faults into errors of openraft.
 
-use openraft::{AnyError, ErrorSubject, ErrorVerb, StorageIOError};
+use std::io;
 
-use super::entry::StorageError;
 use crate::fault::Fault;
 use crate::shared::Shared;
 
@@ -13,14 +12,10 @@ pub(super) fn consensus_fault(error: impl std::error::Error + Send + Sync + 'sta
 }
 
 /// Reports a fault, if there is one, and turns it into an error that makes openraft stop.
-#[expect(clippy::result_large_err, reason = "openraft defines this error type")]
-pub(super) fn storage_result<T>(
-    shared: &Shared,
-    result: Result<T, Fault>,
-) -> Result<T, StorageError> {
+pub(super) fn storage_result<T>(shared: &Shared, result: Result<T, Fault>) -> io::Result<T> {
     result.map_err(|fault| {
-        let error = AnyError::new(&fault);
+        let error = io::Error::other(fault.to_string());
         shared.report_fault(fault);
-        StorageIOError::new(ErrorSubject::Store, ErrorVerb::Write, error).into()
+        error
     })
 }

@@ -1,8 +1,8 @@
 //! The journal of the controller. Each append is stored completely in one batch of the metadata
 //! log, which is one Raft entry.
 //!
-//! openraft 0.9 syncs entries one by one. While one entry is in progress, further appends are
-//! queued and proposed together as the next batch, so many concurrent appends share one sync.
+//! While one entry is in progress, further appends are queued and proposed together as the next
+//! batch, so many concurrent appends share one sync.
 //!
 //! Record offsets are assigned before the batch is written, because a broker's epoch is the offset
 //! of its own registration record. So all appends of a leadership go through one lock, and the log
@@ -17,12 +17,13 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use futures_util::{FutureExt, TryFutureExt};
-use openraft::Raft;
+use openraft::impls::OneshotResponder;
 use openraft::raft::ClientWriteResult;
 use parking_lot::Mutex;
 use tokio::sync::{Notify, oneshot};
+use tokio::task::coop;
 
-use super::entry::{Proposal, RaftTypes, StaleFlag};
+use super::entry::{Proposal, Raft, RaftTypes, StaleFlag};
 use crate::rpc::peers::Peers;
 use crate::shared::Shared;
 use crate::storage::control;
@@ -171,12 +172,15 @@ impl ProposalQueue {
 
     /// Proposes queued appends to openraft as one batch. The lock is held meanwhile, so once a
     /// leadership has ended, none of its appends can be proposed.
-    fn propose(&self, raft: &Raft<RaftTypes>) -> Option<ProposedBatch> {
+    fn propose(&self, raft: &Raft) -> Option<ProposedBatch> {
         let mut state = self.state.lock();
         let (proposal, callers) = state.as_mut()?.take_batch()?;
         let stale = proposal.stale.clone();
-        // openraft only puts the proposal into a channel here, so the future is ready at once.
-        let Some(Ok(response)) = raft.client_write_ff(proposal).now_or_never() else {
+        let (responder, response) = OneshotResponder::new_pair();
+        // openraft only puts the proposal into a channel here, whose few senders each wait for
+        // their response. So the future is ready at once, unless tokio makes it yield.
+        let proposed = coop::unconstrained(raft.client_write_ff(proposal, Some(responder)));
+        let Some(Ok(())) = proposed.now_or_never() else {
             *state = None;
             return None;
         };
@@ -229,7 +233,7 @@ impl AppendQueue {
 /// Proposes queued appends until the tasks are stopped. Each batch waits for the commit of the
 /// previous one, which changes of the voters rely on.
 pub(crate) async fn run_proposals(
-    raft: Raft<RaftTypes>,
+    raft: Raft,
     queue: Arc<ProposalQueue>,
     shared: Arc<Shared>,
     tasks: Tasks,

@@ -1,9 +1,11 @@
 //! The parts of a controller that implement openraft's traits or call it.
 //!
 //! - `entry`: a record batch as a Raft entry, and openraft's type parameters
+//! - `vote`: votes as openraft sees them
 //! - `store`: openraft's log storage
 //! - `state_machine`: openraft's state machine
-//! - `transport`: openraft's network
+//! - `network`: openraft's network
+//! - `transport`: its requests to one other voter
 //! - `runtime`: openraft's async runtime
 //! - `journal`: proposes the appends of the controller
 //! - `admission`: checks the requests of other voters
@@ -22,10 +24,12 @@ pub(super) mod entry;
 mod errors;
 mod fetching;
 pub(super) mod journal;
+pub(super) mod network;
 mod numbering;
 mod runtime;
 mod state_machine;
 pub(super) mod store;
 mod transport;
+pub(super) mod vote;
 pub(super) mod voter;
 pub(super) mod voter_requests;

@@ -1,15 +1,12 @@
-//! The async runtime of openraft: tokio, without openraft's time limits for requests.
-//!
-//! openraft derives those limits from its heartbeat interval and its election timeout. The short
-//! times that a quick failover needs would leave a slow disk no time to store a vote. The
-//! connections between voters have timeouts of their own.
+//! The async runtime of openraft: tokio, except that a simulation assigns each task to its node.
 
 use std::time::Duration;
 
-use openraft::{AsyncRuntime, OptionalSend, TokioRuntime as Tokio};
+use openraft::{AsyncRuntime, OptionalSend};
+use openraft_rt_tokio::TokioRuntime as Tokio;
 
-#[derive(Debug, Default, PartialEq, Eq)]
-pub(crate) struct RaftRuntime;
+#[derive(Debug)]
+pub(crate) struct RaftRuntime(Tokio);
 
 impl AsyncRuntime for RaftRuntime {
     type JoinError = <Tokio as AsyncRuntime>::JoinError;
@@ -19,23 +16,10 @@ impl AsyncRuntime for RaftRuntime {
     type TimeoutError = <Tokio as AsyncRuntime>::TimeoutError;
     type Timeout<R, T: Future<Output = R> + OptionalSend> = <Tokio as AsyncRuntime>::Timeout<R, T>;
     type ThreadLocalRng = <Tokio as AsyncRuntime>::ThreadLocalRng;
-    type OneshotSender<T: OptionalSend> = <Tokio as AsyncRuntime>::OneshotSender<T>;
-    type OneshotReceiver<T: OptionalSend> = <Tokio as AsyncRuntime>::OneshotReceiver<T>;
-    type OneshotReceiverError = <Tokio as AsyncRuntime>::OneshotReceiverError;
-
-    fn timeout<R, F: Future<Output = R> + OptionalSend>(
-        _: Duration,
-        future: F,
-    ) -> Self::Timeout<R, F> {
-        Tokio::timeout(Duration::MAX, future)
-    }
-
-    fn timeout_at<R, F: Future<Output = R> + OptionalSend>(
-        deadline: Self::Instant,
-        future: F,
-    ) -> Self::Timeout<R, F> {
-        Tokio::timeout_at(deadline, future)
-    }
+    type Mpsc = <Tokio as AsyncRuntime>::Mpsc;
+    type Watch = <Tokio as AsyncRuntime>::Watch;
+    type Oneshot = <Tokio as AsyncRuntime>::Oneshot;
+    type Mutex<T: OptionalSend + 'static> = <Tokio as AsyncRuntime>::Mutex<T>;
 
     fn spawn<T>(future: T) -> Self::JoinHandle<T::Output>
     where
@@ -47,6 +31,20 @@ impl AsyncRuntime for RaftRuntime {
             return barnabas_os::sim::process::spawn(future);
         }
         Tokio::spawn(future)
+    }
+
+    fn timeout<R, F: Future<Output = R> + OptionalSend>(
+        duration: Duration,
+        future: F,
+    ) -> Self::Timeout<R, F> {
+        Tokio::timeout(duration, future)
+    }
+
+    fn timeout_at<R, F: Future<Output = R> + OptionalSend>(
+        deadline: Self::Instant,
+        future: F,
+    ) -> Self::Timeout<R, F> {
+        Tokio::timeout_at(deadline, future)
     }
 
     fn sleep(duration: Duration) -> Self::Sleep {
@@ -65,7 +63,11 @@ impl AsyncRuntime for RaftRuntime {
         Tokio::thread_rng()
     }
 
-    fn oneshot<T: OptionalSend>() -> (Self::OneshotSender<T>, Self::OneshotReceiver<T>) {
-        Tokio::oneshot()
+    fn new(threads: usize) -> Self {
+        Self(Tokio::new(threads))
+    }
+
+    fn block_on<F: Future<Output = T>, T>(&mut self, future: F) -> T {
+        self.0.block_on(future)
     }
 }

@@ -1,18 +1,21 @@
 //! openraft's state machine: applies committed batches to the metadata image and writes snapshots.
 
+use std::io;
 use std::sync::Arc;
 use std::time::Instant;
 
-use openraft::storage::RaftStateMachine;
-use openraft::{OptionalSend, RaftSnapshotBuilder, Snapshot, SnapshotMeta, StoredMembership};
+use futures_util::{Stream, TryStreamExt};
+use openraft::alias::{SnapshotMetaOf, SnapshotOf, StoredMembershipOf};
+use openraft::storage::{EntryResponder, RaftStateMachine};
+use openraft::{OptionalSend, RaftSnapshotBuilder};
 
-use super::entry::{Entry, EntryId, RaftTypes, StorageError, log_id};
+use super::entry::{Entry, EntryId, RaftTypes, log_id};
 use super::errors::storage_result;
+use super::store::replace_log_before;
 use crate::fault::Fault;
 use crate::metadata_loader::MetadataLoader;
 use crate::shared::{ElectedLeader, Shared};
 use crate::storage::control;
-use crate::storage::members::Member;
 use crate::storage::retention;
 use crate::storage::snapshot::{self, SnapshotHeader, SnapshotId};
 use barnabas_base::invariant::Invariant;
@@ -22,11 +25,13 @@ use barnabas_os::{clock, tasks};
 use barnabas_protocol::records::batch::Batch;
 use barnabas_protocol::records::control::ControlRecord;
 
-type RaftSnapshotMeta = SnapshotMeta<i32, Member>;
-type StoredMembers = StoredMembership<i32, Member>;
+/// A snapshot file, and what openraft needs to know about it.
+pub(crate) type RaftSnapshot = SnapshotOf<RaftTypes, SnapshotId>;
+type RaftSnapshotMeta = SnapshotMetaOf<RaftTypes>;
+type StoredMembers = StoredMembershipOf<RaftTypes>;
 
 #[derive(Debug)]
-pub(super) struct StateMachine {
+pub(crate) struct StateMachine {
     shared: Arc<Shared>,
     loader: MetadataLoader,
     applied: Option<EntryId>,
@@ -84,6 +89,17 @@ impl StateMachine {
         Ok(())
     }
 
+    /// Continues from a received snapshot, whose last entry is `last`.
+    fn install(&mut self, id: SnapshotId, last: Option<EntryId>) -> Result<(), Fault> {
+        if let Some(last) = last {
+            replace_log_before(&self.shared, last)?;
+        }
+        let content = snapshot::read(self.shared.disk, &self.shared.dir, id)?;
+        self.loader.load_snapshot(id, &content)?;
+        self.applied = last;
+        self.shared.record_commit(id.end_offset)
+    }
+
     /// Captures the current image for a snapshot, and restarts the count towards the next one.
     fn snapshot_writer(&mut self) -> SnapshotWriter {
         self.bytes_since_snapshot = 0;
@@ -131,53 +147,46 @@ fn leader_change_in(bytes: &[u8]) -> Option<ElectedLeader> {
 }
 
 impl RaftStateMachine<RaftTypes> for StateMachine {
+    type SnapshotData = SnapshotId;
     type SnapshotBuilder = SnapshotWriter;
 
-    async fn applied_state(&mut self) -> Result<(Option<EntryId>, StoredMembers), StorageError> {
+    async fn applied_state(&mut self) -> io::Result<(Option<EntryId>, StoredMembers)> {
         Ok((self.applied, members_at(&self.shared, self.applied)))
     }
 
-    async fn apply<I>(&mut self, entries: I) -> Result<Vec<()>, StorageError>
+    async fn apply<S>(&mut self, committed: S) -> io::Result<()>
     where
-        I: IntoIterator<Item = Entry> + OptionalSend,
-        I::IntoIter: OptionalSend,
+        S: Stream<Item = io::Result<EntryResponder<RaftTypes>>> + Unpin + OptionalSend,
     {
-        let entries: Vec<Entry> = entries.into_iter().collect();
+        let (entries, responders): (Vec<_>, Vec<_>) = committed.try_collect().await?;
         let applied = self.apply_entries(&entries);
         storage_result(&self.shared, applied)?;
-        Ok(vec![(); entries.len()])
+        for responder in responders.into_iter().flatten() {
+            responder.send(());
+        }
+        Ok(())
     }
 
     async fn get_snapshot_builder(&mut self) -> SnapshotWriter {
         self.snapshot_writer()
     }
 
-    async fn begin_receiving_snapshot(&mut self) -> Result<Box<SnapshotId>, StorageError> {
-        // This is only a placeholder: a received snapshot is a synced file before openraft sees it.
-        Ok(Box::default())
-    }
-
     async fn install_snapshot(
         &mut self,
         meta: &RaftSnapshotMeta,
-        id: Box<SnapshotId>,
-    ) -> Result<(), StorageError> {
-        let Shared { disk, dir, .. } = &*self.shared;
-        let content = snapshot::read(*disk, dir, *id);
-        let loaded = content.and_then(|content| self.loader.load_snapshot(*id, &content));
-        storage_result(&self.shared, loaded)?;
-        self.applied = meta.last_log_id;
-        let recorded = self.shared.record_commit(id.end_offset);
-        storage_result(&self.shared, recorded)
+        id: SnapshotId,
+    ) -> io::Result<()> {
+        let installed = self.install(id, meta.last_log_id);
+        storage_result(&self.shared, installed)
     }
 
-    async fn get_current_snapshot(&mut self) -> Result<Option<Snapshot<RaftTypes>>, StorageError> {
+    async fn get_current_snapshot(&mut self) -> io::Result<Option<RaftSnapshot>> {
         storage_result(&self.shared, newest_snapshot(&self.shared))
     }
 }
 
 /// Returns the newest snapshot in the log directory, unless it covers no batches.
-fn newest_snapshot(shared: &Shared) -> Result<Option<Snapshot<RaftTypes>>, Fault> {
+fn newest_snapshot(shared: &Shared) -> Result<Option<RaftSnapshot>, Fault> {
     let newest = snapshot::list(shared.disk, &shared.dir)?.pop();
     let Some(id) = newest.filter(|id| id.end_offset > 0) else {
         return Ok(None);
@@ -191,19 +200,17 @@ pub(super) fn raft_snapshot(
     id: SnapshotId,
     last: Option<EntryId>,
     members: StoredMembers,
-) -> Snapshot<RaftTypes> {
+) -> RaftSnapshot {
     let meta = RaftSnapshotMeta {
         last_log_id: last,
         last_membership: members,
-        snapshot_id: id.file_name(),
     };
-    let snapshot = Box::new(id);
-    Snapshot { meta, snapshot }
+    RaftSnapshot { meta, snapshot: id }
 }
 
 /// Writes one snapshot while the state machine continues to apply entries.
 #[derive(Debug)]
-pub(super) struct SnapshotWriter {
+pub(crate) struct SnapshotWriter {
     shared: Arc<Shared>,
     image: Option<MetadataImage>,
     id: SnapshotId,
@@ -213,14 +220,16 @@ pub(super) struct SnapshotWriter {
 }
 
 impl RaftSnapshotBuilder<RaftTypes> for SnapshotWriter {
-    async fn build_snapshot(&mut self) -> Result<Snapshot<RaftTypes>, StorageError> {
+    type SnapshotData = SnapshotId;
+
+    async fn build_snapshot(&mut self) -> io::Result<RaftSnapshot> {
         let snapshot = self.build().await;
         storage_result(&self.shared, snapshot)
     }
 }
 
 impl SnapshotWriter {
-    async fn build(&mut self) -> Result<Snapshot<RaftTypes>, Fault> {
+    async fn build(&mut self) -> Result<RaftSnapshot, Fault> {
         let Some(image) = self.image.take() else {
             // A snapshot cannot contain an open metadata transaction. The next commit requests one
             // again.
@@ -237,7 +246,7 @@ impl SnapshotWriter {
         Ok(raft_snapshot(id, self.applied, self.members.clone()))
     }
 
-    fn previous_snapshot(&self) -> Result<Snapshot<RaftTypes>, Fault> {
+    fn previous_snapshot(&self) -> Result<RaftSnapshot, Fault> {
         let newest = newest_snapshot(&self.shared)?;
         let none = || raft_snapshot(SnapshotId::default(), None, self.members.clone());
         Ok(newest.unwrap_or_else(none))

@@ -1,7 +1,7 @@
 //! The log storage for openraft: entries and the vote.
 //!
-//! - An appended entry is readable when `append` returns; the flusher runs its callback after the
-//!   sync.
+//! - `append` returns after the sync. openraft would otherwise go on, and could apply an entry that
+//!   only other voters have synced. A restart would then find a committed offset beyond the log.
 //! - `save_vote` syncs the log, then writes and syncs the vote, before it returns.
 //! - After a restart, the vote of an elected leader for itself counts as uncommitted. Otherwise
 //!   openraft would lead on in the same term without a LeaderChange batch. The next election uses
@@ -9,17 +9,18 @@
 //! - Every storage error is final: it stops the quorum and with it the node.
 
 use std::fmt::Debug;
+use std::io;
 use std::ops::{Bound, RangeBounds};
 use std::sync::Arc;
 
-use openraft::entry::RaftPayload;
-use openraft::storage::{LogFlushed, RaftLogStorage};
-use openraft::{LeaderId, LogState, OptionalSend, RaftLogReader, Vote};
+use openraft::entry::RaftEntry;
+use openraft::storage::{IOFlushed, RaftLogStorage};
+use openraft::{LogIdOptionExt, LogState, OptionalSend, RaftLogReader};
+use tokio::sync::oneshot;
 
-use super::entry::{
-    Entry, EntryContent, EntryId, Proposal, RaftTypes, StorageError, epoch_of, log_id, term_of,
-};
+use super::entry::{Entry, EntryContent, EntryId, Proposal, RaftTypes, epoch_of, log_id, term_of};
 use super::errors::storage_result;
+use super::vote::{Ballot, Vote};
 use crate::fault::{Fault, IoContext};
 use crate::shared::Shared;
 use crate::storage::control;
@@ -138,7 +139,7 @@ impl LogStore {
         batch
     }
 
-    fn write_vote(&self, vote: &Vote<i32>) -> Result<(), Fault> {
+    fn write_vote(&self, vote: &Vote) -> Result<(), Fault> {
         let log = self.shared.log.lock();
         let election = election_from_vote(vote);
         let format =
@@ -172,43 +173,63 @@ impl LogStore {
         }));
     }
 
-    /// Moves the log start past `last_purged`, or replaces the whole log by a received snapshot.
+    /// Waits until the flusher has synced all appended batches.
+    async fn sync(&self) -> Result<(), Fault> {
+        let file = self.shared.log.lock().newest_file();
+        let (done, synced) = oneshot::channel();
+        // Sending fails if the quorum has stopped meanwhile.
+        let report = Box::new(move |result| drop(done.send(result)));
+        self.shared.flusher.sync_later(file, report);
+        self.write_deferred_vote();
+        let result = synced.await.map_err(|_| Fault::Ended)?;
+        result.context("sync", &self.shared.dir)
+    }
+
+    /// Moves the log start past `last_purged`.
     fn purge_until(&self, last_purged: EntryId) -> Result<(), Fault> {
         let mut log = self.shared.log.lock();
         let Shared { disk, dir, .. } = &*self.shared;
-        // The ordinary case: the start moves forward within this log. It is stored first, so that a
-        // restart never looks for batches in deleted segments.
-        if last_purged.index < log.next_index() {
-            let end = log.end_offset();
-            let offset = log.end_offset_of(last_purged.index);
-            let log_start = LogStart {
-                index: last_purged.index + 1,
-                offset: offset.ok_or(Fault::Misplaced { end })?,
-                epoch: epoch_of(last_purged.leader_id.term),
-            };
-            let mut file = LogStartFile::read(*disk, dir)?;
-            file.current = Some(log_start);
-            file.write(*disk, dir)?;
-            return log.purge(log_start);
-        }
-        // Otherwise a received snapshot replaces the whole log. openraft purges before it passes
-        // the snapshot to the state machine, so `save_received_snapshot` has left the new start
-        // here. `pending` stays in the file until the old log is gone, which lets a restart finish
-        // the job.
-        let Some((log_start, voters)) = self.shared.pending_install.lock().take() else {
-            let start = log.end_offset();
-            return Err(Fault::NoSnapshot { start });
+        let end = log.end_offset();
+        let offset = log.end_offset_of(last_purged.index);
+        let log_start = LogStart {
+            index: last_purged.index + 1,
+            offset: offset.ok_or(Fault::Misplaced { end })?,
+            epoch: epoch_of(last_purged.leader_id.term),
         };
-        let mut file = LogStartFile {
-            current: Some(log_start),
-            pending: Some(log_start),
-        };
+        // The start is stored first, so that a restart never looks for batches in deleted segments.
+        let mut file = LogStartFile::read(*disk, dir)?;
+        file.current = Some(log_start);
         file.write(*disk, dir)?;
-        log.reset(log_start, voters)?;
-        self.shared.publish_voters(&log);
-        file.pending = None;
-        file.write(*disk, dir)
+        log.purge(log_start)
     }
+}
+
+/// Empties a log that ends before `last`, the last entry of a received snapshot, and lets it start
+/// after that entry.
+///
+/// openraft purges such a log only after it has responded to the leader, whose next append must
+/// already find the new start. `pending` stays in the file until the old log is gone, which lets a
+/// restart finish the job.
+pub(crate) fn replace_log_before(shared: &Shared, last: EntryId) -> Result<(), Fault> {
+    let _operation = shared.watch.begin();
+    let mut log = shared.log.lock();
+    if last.index < log.next_index() {
+        return Ok(());
+    }
+    let Some((log_start, voters)) = shared.pending_install.lock().take() else {
+        let start = log.end_offset();
+        return Err(Fault::NoSnapshot { start });
+    };
+    let Shared { disk, dir, .. } = shared;
+    let mut file = LogStartFile {
+        current: Some(log_start),
+        pending: Some(log_start),
+    };
+    file.write(*disk, dir)?;
+    log.reset(log_start, voters)?;
+    shared.publish_voters(&log);
+    file.pending = None;
+    file.write(*disk, dir)
 }
 
 /// Returns the proposed batch, or a no-op batch if this node's earlier leadership proposed it.
@@ -228,7 +249,7 @@ impl RaftLogReader<RaftTypes> for LogStore {
     async fn try_get_log_entries<R: RangeBounds<u64> + Clone + Debug + OptionalSend>(
         &mut self,
         range: R,
-    ) -> Result<Vec<Entry>, StorageError> {
+    ) -> io::Result<Vec<Entry>> {
         let from = match range.start_bound() {
             Bound::Included(from) => *from,
             Bound::Excluded(before) => before + 1,
@@ -243,20 +264,22 @@ impl RaftLogReader<RaftTypes> for LogStore {
         storage_result(&self.shared, entries)
     }
 
-    async fn limited_get_log_entries(
-        &mut self,
-        start: u64,
-        end: u64,
-    ) -> Result<Vec<Entry>, StorageError> {
+    async fn limited_get_log_entries(&mut self, start: u64, end: u64) -> io::Result<Vec<Entry>> {
         let entries = self.read_entries(start, end, REPLICATE_BYTES);
         storage_result(&self.shared, entries)
+    }
+
+    /// openraft calls this only at its start.
+    async fn read_vote(&mut self) -> io::Result<Option<Vote>> {
+        let node = self.shared.settings.node_id;
+        Ok(Some(restored_vote(self.initial_election, node)))
     }
 }
 
 impl RaftLogStorage<RaftTypes> for LogStore {
     type LogReader = Self;
 
-    async fn get_log_state(&mut self) -> Result<LogState<RaftTypes>, StorageError> {
+    async fn get_log_state(&mut self) -> io::Result<LogState<RaftTypes>> {
         let log = self.shared.log.lock();
         let id = |it: IndexAndEpoch| log_id(it.epoch, it.index);
         Ok(LogState {
@@ -269,58 +292,39 @@ impl RaftLogStorage<RaftTypes> for LogStore {
         self.clone()
     }
 
-    async fn save_vote(&mut self, vote: &Vote<i32>) -> Result<(), StorageError> {
+    async fn save_vote(&mut self, vote: &Vote) -> io::Result<()> {
         let _operation = self.shared.watch.begin();
         storage_result(&self.shared, self.write_vote(vote))
     }
 
-    async fn read_vote(&mut self) -> Result<Option<Vote<i32>>, StorageError> {
-        let node = self.shared.settings.node_id;
-        Ok(Some(restored_vote(self.initial_election, node)))
-    }
-
-    async fn append<I>(
-        &mut self,
-        entries: I,
-        callback: LogFlushed<RaftTypes>,
-    ) -> Result<(), StorageError>
+    async fn append<I>(&mut self, entries: I, callback: IOFlushed<RaftTypes>) -> io::Result<()>
     where
         I: IntoIterator<Item = Entry> + OptionalSend,
         I::IntoIter: OptionalSend,
     {
-        let operation = self.shared.watch.begin_owned();
+        let _operation = self.shared.watch.begin_owned();
         let appended = self.append_entries(entries.into_iter());
         storage_result(&self.shared, appended)?;
-        let file = self.shared.log.lock().newest_file();
-        let shared = Arc::clone(&self.shared);
-        let done = Box::new(move |result: std::io::Result<()>| {
-            if let Err(error) = &result {
-                let error = std::io::Error::new(error.kind(), error.to_string());
-                let synced: Result<(), Fault> = Err(error).context("sync", &shared.dir);
-                synced.unwrap_or_else(|fault| shared.report_fault(fault));
-            }
-            drop(operation);
-            callback.log_io_completed(result);
-        });
-        self.shared.flusher.sync_later(file, done);
-        self.write_deferred_vote();
+        storage_result(&self.shared, self.sync().await)?;
+        callback.io_completed(Ok(()));
         Ok(())
     }
 
-    async fn truncate(&mut self, from: EntryId) -> Result<(), StorageError> {
+    async fn truncate_after(&mut self, last_kept: Option<EntryId>) -> io::Result<()> {
+        let from = last_kept.next_index();
         let _operation = self.shared.watch.begin();
         let mut log = self.shared.log.lock();
-        if let Some(first) = log.position_of(from.index) {
+        if let Some(first) = log.position_of(from) {
             let applied = *self.shared.high_watermark.borrow();
             let checked = Invariant::AppliedEntriesStay.check_order(applied, first.last_offset);
             storage_result(&self.shared, checked.map_err(Fault::from))?;
         }
-        let truncated = log.truncate(from.index);
+        let truncated = log.truncate(from);
         self.shared.publish_voters(&log);
         storage_result(&self.shared, truncated)
     }
 
-    async fn purge(&mut self, until: EntryId) -> Result<(), StorageError> {
+    async fn purge(&mut self, until: EntryId) -> io::Result<()> {
         let _operation = self.shared.watch.begin();
         storage_result(&self.shared, self.purge_until(until))
     }
@@ -328,8 +332,8 @@ impl RaftLogStorage<RaftTypes> for LogStore {
 
 /// Converts openraft's vote: a committed vote names an accepted leader, an uncommitted one the
 /// candidate that this node voted for.
-pub(crate) fn election_from_vote(vote: &Vote<i32>) -> ElectionState {
-    let candidate = vote.leader_id.voted_for.map(NodeId);
+pub(crate) fn election_from_vote(vote: &Vote) -> ElectionState {
+    let candidate = vote.leader_id.candidate();
     ElectionState {
         epoch: epoch_of(vote.leader_id.term),
         leader: candidate.filter(|_| vote.committed),
@@ -338,13 +342,10 @@ pub(crate) fn election_from_vote(vote: &Vote<i32>) -> ElectionState {
 }
 
 /// Returns the vote with which openraft starts after a restart.
-pub(crate) fn restored_vote(election: ElectionState, node: NodeId) -> Vote<i32> {
-    let leader_id = LeaderId {
-        term: term_of(election.epoch),
-        voted_for: election.leader.or(election.voted_for).map(|id| id.0),
-    };
+pub(crate) fn restored_vote(election: ElectionState, node: NodeId) -> Vote {
+    let candidate = election.leader.or(election.voted_for);
     Vote {
-        leader_id,
+        leader_id: Ballot::in_term(term_of(election.epoch), candidate),
         committed: election.leader.is_some_and(|leader| leader != node),
     }
 }
@@ -363,6 +364,6 @@ mod tests {
         let own = restored_vote(election_from_vote(&Vote::new_committed(7, 1)), NodeId(1));
         assert_eq!(own, Vote::new(7, 1));
         let vote = restored_vote(ElectionState::in_epoch(7), NodeId(1));
-        assert_eq!((vote.leader_id.term, vote.leader_id.voted_for), (7, None));
+        assert_eq!(vote.leader_id, Ballot::in_term(7, None));
     }
 }

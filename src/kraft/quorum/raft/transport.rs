@@ -1,18 +1,15 @@
-//! openraft's network: the appends, snapshots and vote requests for one other voter.
+//! Sends the appends, snapshots and vote requests of openraft to one other voter.
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use openraft::error::{Fatal, RPCError, RaftError, ReplicationClosed, StreamingError, Unreachable};
-use openraft::network::{self, RPCOption, RaftNetwork, RaftNetworkFactory};
-use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, VoteRequest, VoteResponse,
-};
-use openraft::{OptionalSend, Snapshot, Vote};
+use openraft::raft::{AppendEntriesRequest, AppendError, AppendResult, VoteRequest, VoteResponse};
 use tokio::sync::watch;
 
 use super::entry::{Entry, EntryId, RaftTypes};
+use super::state_machine::RaftSnapshot;
+use super::vote::Vote;
 use crate::rpc::fragments::FragmentSize;
 use crate::rpc::peers::{Peers, RequestError, decode_response};
 use crate::rpc::wire::{
@@ -30,33 +27,6 @@ use barnabas_protocol::records::checksum::crc32c;
 /// The longest delay between two attempts to replicate to a voter that does not respond.
 const RETRY_DELAY_MAX: Duration = Duration::from_millis(500);
 
-impl From<RequestError> for Unreachable {
-    fn from(error: RequestError) -> Self {
-        Self::new(&error)
-    }
-}
-
-impl RaftNetworkFactory<RaftTypes> for Peers {
-    type Network = VoterClient;
-
-    async fn new_client(&mut self, target: i32, member: &Member) -> VoterClient {
-        let peers = self.clone();
-        let voter = NodeId(target);
-        VoterClient {
-            returns: peers.returns.subscribe(),
-            retry_delay: Duration::ZERO,
-            backoff: append_backoff(&peers),
-            recorded_directory: member.directory,
-            directory: peers.recent_directory(voter),
-            acknowledged_offset: 0,
-            accepts_fragments: None,
-            fragment_size: FragmentSize::default(),
-            peers,
-            voter,
-        }
-    }
-}
-
 /// The back-off for failed appends, which starts at `controller.quorum.retry.backoff.ms`.
 fn append_backoff(peers: &Peers) -> Backoff {
     let step = peers.shared.settings.timeouts.retry_backoff;
@@ -64,7 +34,7 @@ fn append_backoff(peers: &Peers) -> Backoff {
 }
 
 /// The client for requests to one other voter, for one election or one leadership.
-pub(crate) struct VoterClient {
+pub(super) struct VoterClient {
     peers: Peers,
     voter: NodeId,
     /// The delay before the next append, which grows with each failed one.
@@ -92,6 +62,21 @@ pub(crate) struct VoterClient {
 }
 
 impl VoterClient {
+    pub(super) fn new(peers: Peers, voter: NodeId, member: &Member) -> Self {
+        Self {
+            returns: peers.returns.subscribe(),
+            retry_delay: Duration::ZERO,
+            backoff: append_backoff(&peers),
+            recorded_directory: member.directory,
+            directory: peers.recent_directory(voter),
+            acknowledged_offset: 0,
+            accepts_fragments: None,
+            fragment_size: FragmentSize::default(),
+            peers,
+            voter,
+        }
+    }
+
     fn log_position(&self, id: Option<EntryId>) -> EntryPosition {
         EntryPosition::new(id, &self.peers.shared.log.lock())
     }
@@ -108,7 +93,7 @@ impl VoterClient {
     }
 
     /// An append without batches and log positions.
-    fn heartbeat(&self, vote: &Vote<i32>) -> AppendBatchesRequest {
+    fn heartbeat(&self, vote: &Vote) -> AppendBatchesRequest {
         AppendBatchesRequest {
             cluster_id: self.cluster_id(),
             vote: vote.into(),
@@ -127,14 +112,9 @@ impl VoterClient {
 
     /// Checks that the voter responds before a large request is read or sent. Returns the voter's
     /// vote if that ends this leadership.
-    async fn probe(&mut self, vote: &Vote<i32>) -> Result<Option<Vote<i32>>, RequestError> {
+    async fn probe(&mut self, vote: &Vote) -> Result<Option<Vote>, RequestError> {
         let response = self.append(self.heartbeat(vote)).await?;
-        Ok(match response.to_raft() {
-            AppendEntriesResponse::HigherVote(higher) => Some(higher),
-            AppendEntriesResponse::Success
-            | AppendEntriesResponse::PartialSuccess(_)
-            | AppendEntriesResponse::Conflict => None,
-        })
+        Ok(response.later_vote())
     }
 
     /// Sends an append after the current back-off, and records the voter's directory id and whether
@@ -249,27 +229,28 @@ impl VoterClient {
     fn record_response(&mut self, response: &AppendBatchesResponse, last_entry: Option<EntryId>) {
         self.peers
             .record_way_back(self.voter, !response.cannot_reach_leader);
-        if response.to_raft() != AppendEntriesResponse::Success {
+        if response.outcome != AppendBatchesResponse::SUCCESS {
             self.acknowledged_offset = 0;
             return;
         }
-        self.acknowledged_offset = self.log_position(last_entry).end_offset.max(0);
-        let newest = self.peers.shared.log.lock().last_index_and_epoch();
-        let has_whole_log = last_entry.map(|id| id.index) >= newest.map(|it| it.index);
+        // A heartbeat that has waited behind an append names an earlier entry than that one.
+        let end_offset = self.log_position(last_entry).end_offset;
+        self.acknowledged_offset = self.acknowledged_offset.max(end_offset);
+        let has_whole_log = self.acknowledged_offset >= self.peers.shared.log.lock().end_offset();
         self.peers.record_append(self.voter, has_whole_log);
     }
 
-    async fn send_entries(
+    pub(super) async fn send_entries(
         &mut self,
         rpc: AppendEntriesRequest<RaftTypes>,
-    ) -> Result<AppendEntriesResponse<i32>, RequestError> {
+    ) -> Result<AppendResult<RaftTypes>, RequestError> {
         let batches: Vec<_> = rpc.entries.iter().filter_map(Entry::stored_batch).collect();
         let size: usize = batches.iter().map(|batch| batch.len()).sum();
         if self.accepts_fragments.is_none()
             && size > self.fragment_size.bytes()
             && let Some(higher) = self.probe(&rpc.vote).await?
         {
-            return Ok(AppendEntriesResponse::HigherVote(higher));
+            return Ok(Err(AppendError::HigherVote(higher)));
         }
         let checksum_of = |id: EntryId| {
             let log = self.peers.shared.log.lock();
@@ -283,17 +264,27 @@ impl VoterClient {
             ..self.heartbeat(&rpc.vote)
         };
         let response = self.append(request).await?;
-        let last_entry = rpc.entries.last().map(|entry| entry.id).or(rpc.prev_log_id);
-        self.record_response(&response, last_entry);
-        Ok(response.to_raft())
+        self.record_response(&response, rpc.last_log_id());
+        if let Some(higher) = response.later_vote() {
+            return Ok(Err(AppendError::HigherVote(higher)));
+        }
+        if response.outcome == AppendBatchesResponse::SUCCESS {
+            return Ok(Ok(rpc.last_log_id()));
+        }
+        let Some(log_id) = rpc.prev_log_id else {
+            return Err(RequestError::failed(
+                "it reports a conflict before the first batch",
+            ));
+        };
+        Ok(Err(AppendError::Conflict { log_id, hint: None }))
     }
 
     /// Returns the vote of the voter after it has received the snapshot.
-    async fn send_snapshot(
+    pub(super) async fn send_snapshot(
         &mut self,
-        vote: Vote<i32>,
-        snapshot: Snapshot<RaftTypes>,
-    ) -> Result<Vote<i32>, RequestError> {
+        vote: Vote,
+        snapshot: RaftSnapshot,
+    ) -> Result<Vote, RequestError> {
         if let Some(higher) = self.probe(&vote).await? {
             return Ok(higher);
         }
@@ -314,28 +305,11 @@ impl VoterClient {
         let response: VoteState = self.send(&vote, request, |_| Ok(())).await?;
         Ok(response.to_later_vote())
     }
-}
 
-impl RaftNetwork<RaftTypes> for VoterClient {
-    fn backoff(&self) -> network::Backoff {
-        network::Backoff::new(std::iter::repeat(
-            self.peers.shared.settings.timeouts.retry_backoff,
-        ))
-    }
-
-    async fn append_entries(
-        &mut self,
-        rpc: AppendEntriesRequest<RaftTypes>,
-        _option: RPCOption,
-    ) -> Result<AppendEntriesResponse<i32>, RPCError<i32, Member, RaftError<i32>>> {
-        Ok(self.send_entries(rpc).await.map_err(Unreachable::from)?)
-    }
-
-    async fn vote(
-        &mut self,
-        rpc: VoteRequest<i32>,
-        _option: RPCOption,
-    ) -> Result<VoteResponse<i32>, RPCError<i32, Member, RaftError<i32>>> {
+    pub(super) async fn send_vote(
+        &self,
+        rpc: VoteRequest<RaftTypes>,
+    ) -> Result<VoteResponse<RaftTypes>, RequestError> {
         let request = VoterRequest::Vote(GrantVoteRequest {
             cluster_id: self.cluster_id(),
             vote: (&rpc.vote).into(),
@@ -343,23 +317,7 @@ impl RaftNetwork<RaftTypes> for VoterClient {
             header: self.header(),
         });
         let sent = self.peers.send(self.voter, request.encode(), 0, |_| Ok(()));
-        let response: GrantVoteResponse = sent.await.map_err(Unreachable::from)?;
+        let response: GrantVoteResponse = sent.await?;
         Ok(response.to_raft())
-    }
-
-    async fn full_snapshot(
-        &mut self,
-        vote: Vote<i32>,
-        snapshot: Snapshot<RaftTypes>,
-        cancel: impl Future<Output = ReplicationClosed> + OptionalSend + 'static,
-        _option: RPCOption,
-    ) -> Result<SnapshotResponse<i32>, StreamingError<RaftTypes, Fatal<i32>>> {
-        tokio::select! {
-            biased;
-            closed = cancel => Err(closed.into()),
-            vote = self.send_snapshot(vote, snapshot) => {
-                Ok(SnapshotResponse::new(vote.map_err(Unreachable::from)?))
-            }
-        }
     }
 }

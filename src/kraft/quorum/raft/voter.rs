@@ -1,21 +1,23 @@
 //! Runs the quorum on a controller: starts openraft, publishes who leads, and requests snapshots
 //! and purges.
 //!
-//! Never hold a `borrow()` of openraft's metrics across an await, because openraft would wait for
+//! Never hold a borrow of openraft's metrics across an await, because openraft would wait for
 //! it.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-use openraft::{Config, Raft, ServerState, SnapshotPolicy};
+use openraft::rt::WatchReceiver;
+use openraft::{Config, ServerState, SnapshotPolicy};
 use tokio::sync::{mpsc, oneshot};
 
 use super::elections::Elections;
-use super::entry::{RaftTypes, epoch_of};
+use super::entry::{Raft, epoch_of};
 use super::errors::consensus_fault;
 use super::fetching::fetch_when_needed;
 use super::journal::{self, ProposalQueue};
+use super::network::Network;
 use super::state_machine::StateMachine;
 use super::store::LogStore;
 use super::voter_requests::{QueuedRequest, VoterRequests};
@@ -43,7 +45,7 @@ const OBSERVING: &str = "this controller is no voter, and observes the quorum un
 /// Handles to the parts that only a controller runs, also while it is no voter.
 #[derive(Clone)]
 pub(crate) struct RunningVoter {
-    pub(crate) raft: Raft<RaftTypes>,
+    pub(crate) raft: Raft,
     shared: Arc<Shared>,
     pub(crate) proposals: Arc<ProposalQueue>,
     pub(crate) peers: Peers,
@@ -57,22 +59,20 @@ impl RunningVoter {
     /// The candidate that this voter has voted for, or the leader that it has accepted, in its
     /// epoch.
     pub(crate) fn vote(&self) -> Option<NodeId> {
-        let vote = self.raft.metrics().borrow().vote;
-        vote.leader_id.voted_for.map(NodeId)
+        let vote = self.raft.metrics().borrow_watched().vote;
+        vote.leader_id.candidate()
     }
 
     /// The epoch whose election this voter has won, also before it has committed a record in it.
     pub(crate) fn led_epoch(&self) -> Option<i32> {
         let server = self.raft.server_metrics();
-        // openraft leaves its last state in the channel when it ends.
-        server.has_changed().ok()?;
-        let now = server.borrow();
+        let now = server.borrow_watched();
         (now.state == ServerState::Leader).then(|| epoch_of(now.vote.leader_id.term))
     }
 
     /// The Raft index up to which each voter has the log. Only the leader has these indexes.
     pub(crate) fn matched_indexes(&self) -> BTreeMap<i32, u64> {
-        let replication = self.raft.metrics().borrow().replication.clone();
+        let replication = self.raft.metrics().borrow_watched().replication.clone();
         let matched = replication.into_iter().flatten();
         matched
             .filter_map(|(voter, id)| Some((voter, id?.index)))
@@ -175,15 +175,16 @@ async fn start_raft(
     loader: MetadataLoader,
     election: ElectionState,
     peers: &Peers,
-) -> Result<Raft<RaftTypes>, Fault> {
+) -> Result<Raft, Fault> {
     let id = shared.settings.node_id.0;
     let machine = StateMachine::new(shared.clone(), loader);
     let store = LogStore::new(shared.clone(), election);
     let config = Arc::new(raft_config(&shared.settings));
-    let raft = Raft::new(id, config, peers.clone(), store, machine).await;
+    let network = Network::new(peers.clone());
+    let raft = Raft::new(id, config, network, store, machine).await;
     let raft = raft.map_err(consensus_fault)?;
     if shared.is_only_voter() {
-        raft.trigger().elect().await.map_err(consensus_fault)?;
+        raft.trigger().elect(false).await.map_err(consensus_fault)?;
     }
     Ok(raft)
 }
@@ -193,12 +194,17 @@ fn raft_config(settings: &Settings) -> Config {
         cluster_name: settings.cluster_id.clone(),
         // `elections.rs` triggers heartbeats and elections.
         enable_tick: false,
-        heartbeat_interval: IDLE_MS,
-        // For `election_timeout_max` after each request of a leader, openraft refuses all votes.
-        // That would delay the failover after a leader has exited, so the timeout is minimal, and
-        // pre-votes protect a live leader instead.
-        election_timeout_min: 0,
-        election_timeout_max: 1,
+        enable_heartbeat: false,
+        enable_elect: false,
+        // openraft only logs a request that takes longer than these two. The connections between
+        // voters have timeouts of their own.
+        heartbeat_interval: DAY_MS,
+        election_timeout_min: 2 * DAY_MS,
+        // This is also the lease of a leader, without which it refuses proposals. Our leader
+        // resigns long before, and `request_vote` keeps the lease from delaying a failover.
+        election_timeout_max: 3 * DAY_MS,
+        // A voter may return with an empty or an older disk.
+        allow_log_reversion: Some(true),
         // The quorum triggers snapshots and purges itself: snapshots by log size and time, purges
         // by the snapshots that are kept.
         snapshot_policy: SnapshotPolicy::Never,
@@ -207,9 +213,7 @@ fn raft_config(settings: &Settings) -> Config {
     }
 }
 
-/// The interval of openraft's timer. The timer wakes the thread even when ticks are disabled, so a
-/// long interval keeps an idle node idle.
-const IDLE_MS: u64 = 24 * 3600 * 1000;
+const DAY_MS: u64 = 24 * 3600 * 1000;
 
 /// Reacts to state changes of openraft until it fails or the quorum is stopped.
 async fn follow_raft_state(
@@ -233,8 +237,8 @@ async fn follow_raft_state(
             _ = addresses.changed() => {}
             // Only the full metrics report a failure of openraft; their other changes are ignored
             // here.
-            ended = all_metrics.wait_for(|metrics| metrics.running_state.is_err()) => {
-                let why = ended.ok().and_then(|metrics| metrics.running_state.clone().err());
+            ended = all_metrics.wait_until(|metrics| metrics.running_state.is_err()) => {
+                let why = ended.ok().and_then(|metrics| metrics.running_state.err());
                 return Err(why.map_or(Fault::Ended, consensus_fault));
             }
             () = running.shared.snapshot_due.notified() => {
@@ -250,7 +254,7 @@ async fn follow_raft_state(
 async fn publish_leadership(running: &RunningVoter) -> Result<(), Fault> {
     let (leader, epoch) = {
         let server = running.raft.server_metrics();
-        let now = server.borrow();
+        let now = server.borrow_watched();
         (now.current_leader, epoch_of(now.vote.leader_id.term))
     };
     let this_node = running.shared.settings.node_id;

@@ -10,17 +10,18 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use openraft::raft::{AppendEntriesRequest, AppendEntriesResponse, VoteRequest};
-use openraft::{Raft, Snapshot, StoredMembership, Vote};
+use openraft::StoredMembership;
+use openraft::raft::{AppendEntriesRequest, AppendError, AppendResult};
 use parking_lot::Mutex;
 use tokio::sync::{mpsc, oneshot, watch};
 
 use super::admission;
 use super::elections::Elections;
-use super::entry::{Entry, EntryContent, EntryId, RaftTypes, log_id};
+use super::entry::{Entry, EntryContent, EntryId, Raft, RaftTypes, log_id};
 use super::errors::consensus_fault;
 use super::numbering::{self, BatchPlace};
-use super::state_machine::raft_snapshot;
+use super::state_machine::{RaftSnapshot, raft_snapshot};
+use super::vote::{Vote, request_vote};
 use crate::election::action::ResignationCause;
 use crate::fault::{Fault, IoContext};
 use crate::repair::rebuild::keep_copy;
@@ -66,7 +67,7 @@ pub(super) struct FetchedRequest {
 
 /// What the execution of requests needs from the running controller.
 pub(super) struct VoterRequests<'a> {
-    pub(super) raft: &'a Raft<RaftTypes>,
+    pub(super) raft: &'a Raft,
     pub(super) shared: &'a Arc<Shared>,
     pub(super) peers: &'a Peers,
     pub(super) elections: &'a Elections,
@@ -145,11 +146,9 @@ impl VoterRequests<'_> {
         admission::check_content(self.shared, request)?;
         let (leader, own) = match request {
             VoterRequest::Append(append) => match self.append_entries(append).await? {
-                AppendEntriesResponse::Success => (&append.vote, append.vote.clone()),
-                AppendEntriesResponse::HigherVote(own) => (&append.vote, (&own).into()),
-                AppendEntriesResponse::PartialSuccess(_) | AppendEntriesResponse::Conflict => {
-                    return Err(RejectedRequest::Diverged);
-                }
+                Ok(_) => (&append.vote, append.vote.clone()),
+                Err(AppendError::HigherVote(own)) => (&append.vote, (&own).into()),
+                Err(AppendError::Conflict { .. }) => return Err(RejectedRequest::Diverged),
             },
             VoterRequest::Install(install) => {
                 (&install.vote, self.install_snapshot(install).await?)
@@ -194,7 +193,7 @@ impl VoterRequests<'_> {
     /// Checks a leader against what this voter may have forgotten. If it may have voted in a later
     /// epoch before it lost its disk, it must acknowledge nothing to this leader, and that epoch is
     /// returned. openraft cannot make this check, because its stored vote was lost with the disk.
-    fn check_leader(&self, vote: &VoteState) -> Result<Option<Vote<i32>>, RejectedRequest> {
+    fn check_leader(&self, vote: &VoteState) -> Result<Option<Vote>, RejectedRequest> {
         let eligibility = self.shared.voter_state.lock().eligibility();
         if eligibility.is_passive() {
             return Err(RejectedRequest::Passive);
@@ -234,13 +233,13 @@ impl VoterRequests<'_> {
         self.shared.kafka_voters.remove(NodeId(request.vote.leader));
         self.detect_older_disk(&request)?;
         let response = match self.check_leader(&request.vote)? {
-            Some(newer) => AppendEntriesResponse::HigherVote(newer),
+            Some(newer) => Err(AppendError::HigherVote(newer)),
             None => self.append_entries(&request).await?,
         };
-        if response == AppendEntriesResponse::Success {
+        if response.is_ok() {
             self.record_catching_up(&request)?;
         }
-        if !matches!(response, AppendEntriesResponse::HigherVote(_)) {
+        if !matches!(response, Err(AppendError::HigherVote(_))) {
             self.elections
                 .leader_seen(NodeId(request.vote.leader), Some(connection));
             let committed = request.committed.end_offset;
@@ -251,7 +250,7 @@ impl VoterRequests<'_> {
             cannot_reach_leader: leader.failure.is_some(),
             directory: self.shared.settings.directory_id.0,
             checks_receiver: true,
-            ..AppendBatchesResponse::new(&response, &self.shared.log.lock())
+            ..AppendBatchesResponse::new(&response)
         };
         Ok(wire::encode_response(&response))
     }
@@ -260,13 +259,12 @@ impl VoterRequests<'_> {
     async fn append_entries(
         &self,
         request: &AppendBatchesRequest,
-    ) -> Result<AppendEntriesResponse<i32>, RejectedRequest> {
+    ) -> Result<AppendResult<RaftTypes>, RejectedRequest> {
         let append = self.checked_append(request)?;
-        let last = append.entries.last().map(|entry| entry.id);
-        let last = last.or(append.prev_log_id);
+        let last = append.last_log_id();
         let response = self.raft.append_entries(append).await;
         let response = response.map_err(consensus_fault)?;
-        if response == AppendEntriesResponse::Success && last.is_some() {
+        if response.is_ok() && last.is_some() {
             if !request.batches.is_empty() {
                 // The leader has given up any other transfer. It sends heartbeats during one.
                 *self.fragments.lock() = Reassembly::default();
@@ -434,8 +432,7 @@ impl VoterRequests<'_> {
         // `BatchPlace` gives a position at the log start the epoch that this log has there. The
         // election must compare the candidate's own epoch, so that is put back.
         let last = last.map(|id| log_id(request.last.epoch, id.index));
-        let vote = VoteRequest::new(request.vote.to_raft_vote(), last);
-        let response = self.raft.vote(vote).await.map_err(consensus_fault)?;
+        let response = request_vote(self.raft, request.vote.to_raft_vote(), last).await?;
         if response.vote_granted {
             self.elections.vote_granted();
         }
@@ -531,12 +528,14 @@ impl VoterRequests<'_> {
             vote: request.vote.clone(),
             ..AppendBatchesRequest::default()
         };
-        if let AppendEntriesResponse::HigherVote(own) = self.append_entries(&heartbeat).await? {
+        if let Err(AppendError::HigherVote(own)) = self.append_entries(&heartbeat).await? {
             return Ok(VoteState::from(&own));
         }
         let last = &request.last;
-        let committed = self.raft.with_raft_state(|state| state.committed).await;
-        let committed = committed.map_err(consensus_fault)?;
+        let committed = self
+            .raft
+            .with_raft_state(|state| state.local_committed().copied());
+        let committed = committed.await.map_err(consensus_fault)?;
         let index = match self.checked_place(&request.vote, last, None)? {
             BatchPlace::Found(Some(id)) if committed.is_none_or(|it| it.index < id.index) => {
                 id.index
@@ -607,17 +606,17 @@ impl VoterRequests<'_> {
             entries: Vec::new(),
             leader_commit: None,
         });
-        conflict.await.map_err(consensus_fault)?;
+        let _conflict = conflict.await.map_err(consensus_fault)?;
         Ok(())
     }
 }
 
 /// Saves a received snapshot and the new log start. Both are saved before openraft sees the
-/// snapshot, because openraft purges the log before it hands over the snapshot.
+/// snapshot, because openraft may truncate the log before it hands over the snapshot.
 pub(crate) fn save_received_snapshot(
     shared: &Shared,
     install: &InstallSnapshotRequest,
-) -> Result<Snapshot<RaftTypes>, Fault> {
+) -> Result<RaftSnapshot, Fault> {
     let Shared { disk, dir, .. } = shared;
     let id = SnapshotId {
         end_offset: install.last.end_offset,

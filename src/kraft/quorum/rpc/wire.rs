@@ -157,10 +157,10 @@ message! {
         response: Bytes,
     }
 
-    /// The result of an append request. `outcome` is 0 for success, 1 for success up to `matched`,
-    /// 2 when the preceding batch is missing, and 3 when this voter has a newer vote. `directory`
-    /// is the id of the voter's metadata directory, and zero from releases that do not send it. A
-    /// voter that `checks_receiver` also accepts fragments.
+    /// The result of an append request. `outcome` is 0 for success, 2 when the preceding batch is
+    /// missing, and 3 when this voter has a newer vote. No release has used 1 or `matched`.
+    /// `directory` is the id of the voter's metadata directory, and zero from releases that do not
+    /// send it. A voter that `checks_receiver` also accepts fragments.
     pub(crate) struct AppendBatchesResponse {
         outcome: i8,
         matched: EntryPosition,
@@ -302,7 +302,6 @@ impl VoteState {
 impl AppendBatchesResponse {
     // The values of `outcome`.
     pub(crate) const SUCCESS: i8 = 0;
-    pub(crate) const PARTIAL_SUCCESS: i8 = 1;
     pub(crate) const CONFLICT: i8 = 2;
     const LATER_VOTE: i8 = 3;
 

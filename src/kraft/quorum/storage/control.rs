@@ -203,7 +203,7 @@ pub(crate) fn membership_from_voters(voters: &[Voter]) -> Members {
         )
     };
     let nodes: BTreeMap<_, _> = voters.iter().map(node).collect();
-    Members::new(vec![ids], nodes)
+    Members::new(vec![ids], nodes).expect("each id has its node")
 }
 
 /// Returns the Raft membership in a KRAFT_VOTERS control record; `None` for other control records.
@@ -251,11 +251,14 @@ impl From<&Members> for ExactMembership {
 
 impl From<ExactMembership> for Members {
     fn from(exact: ExactMembership) -> Self {
-        let configs = exact.configs.into_iter();
-        let configs = configs.map(|config| config.voters.into_iter().collect());
+        let voters = |config: VoterSet| BTreeSet::from_iter(config.voters);
+        let configs = Vec::from_iter(exact.configs.into_iter().map(voters));
         let node = |node: MemberNode| (node.id, Member::new(node.directory, node.endpoints));
-        let nodes: BTreeMap<_, _> = exact.nodes.into_iter().map(node).collect();
-        Self::new(configs.collect(), nodes)
+        let mut nodes: BTreeMap<_, _> = exact.nodes.into_iter().map(node).collect();
+        for id in configs.iter().flatten() {
+            nodes.entry(*id).or_default();
+        }
+        Self::new(configs, nodes).expect("each id has its node")
     }
 }
 
@@ -271,7 +274,7 @@ mod tests {
         };
         let member = Member::new(Uuid::ONE, vec![endpoint]);
         let nodes: BTreeMap<i32, Member> = (1..=4).map(|id| (id, member.clone())).collect();
-        Members::new(vec![[1].into(), [1, 2, 3].into()], nodes)
+        Members::new(vec![[1].into(), [1, 2, 3].into()], nodes).unwrap()
     }
 
     #[test]

@@ -27,7 +27,7 @@ impl Member {
 /// The membership for the voters of controller.quorum.voters.
 pub(crate) fn static_members(voters: &[NodeId]) -> Members {
     let ids = voters.iter().map(|id| id.0).collect();
-    Members::new(vec![ids], ())
+    Members::new_with_defaults(vec![ids], [])
 }
 
 /// The most listeners of a voter, and the longest name or host of one. Every record of the voters
