@@ -57,17 +57,12 @@ pub fn binary() -> PathBuf {
         return PathBuf::from(given);
     }
     let test = std::env::current_exe().expect("a program knows its path");
-    // <target>/<profile>/deps/<test>
-    let profile = test.ancestors().nth(2);
-    let binary = profile
-        .expect("the directory of a profile")
-        .join("barnabas");
-    assert!(
-        binary.exists(),
-        "{} does not exist: run `cargo build`, or set BARNABAS_BIN",
-        binary.display()
-    );
-    binary
+    // Cargo puts programs at several depths below the directory of their profile.
+    let candidates = test.ancestors().skip(1).map(|it| it.join("barnabas"));
+    let mut binaries = candidates.filter(|it| it.is_file());
+    binaries
+        .next()
+        .expect("the broker is not built: run `cargo build`, or set BARNABAS_BIN")
 }
 
 /// A broker, running or stopped. When dropped, it is killed and its directory removed, unless
