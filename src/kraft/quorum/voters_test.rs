@@ -23,7 +23,8 @@ use barnabas_protocol::records::checksum::crc32c;
 use barnabas_state_machine::journal::Journal;
 
 use super::quorum_test::option_record;
-use super::raft::network::Network;
+use super::raft::entry::{Entry, EntryContent, log_id};
+use super::raft::network::{Network, SharedClient};
 use super::rpc::peers::{Peers, RequestError, ResponseFuture, VoterTransport, decode_response};
 use super::rpc::rejection::RejectedRequest;
 use super::rpc::wire::{
@@ -418,16 +419,49 @@ async fn a_late_append_for_a_removed_voter_still_names_its_directory() {
     // The log has no voter 4, as after its removal.
     let former = Member::new(Uuid([7; 16]), Vec::new());
     let mut client = Network::new(peers).new_client(4, &former).await;
-    let heartbeat = AppendEntriesRequest {
-        vote: VoteState::in_epoch(1).to_raft_vote(),
-        prev_log_id: None,
-        entries: Vec::new(),
-        leader_commit: None,
-    };
-    let response = client.append_entries(heartbeat, RPCOption::new(Duration::MAX));
-    assert!(response.await.is_err());
+    send_append(&mut client, Vec::new()).await;
     assert_eq!(sent.0.lock()[0].recorded_directory, former.directory);
     voters.stop(1).await;
+}
+
+#[tokio::test]
+async fn no_heartbeat_hides_that_appends_fail() {
+    let dir = TempDir::new();
+    let voters = LocalTransport::default();
+    voters.start_first_voter(dir.path(), 0, 0).await;
+    let sent = Arc::new(SentHeaders::default());
+    let peers = Peers::new(sent.clone(), voters.running.lock()[&1].shared.clone());
+    let mut network = Network::new(peers);
+    let mut heartbeats = network.new_heartbeat_client(2, &Member::default()).await;
+    let mut appends = network.new_client(2, &Member::default()).await;
+    tokio::time::pause();
+
+    let entry = Entry {
+        id: log_id(1, 0),
+        content: EntryContent::Stored(first_append().batches, None),
+    };
+    send_append(&mut appends, vec![entry]).await;
+    send_append(&mut heartbeats, Vec::new()).await;
+    assert_eq!(sent.0.lock().len(), 1);
+
+    // If the append is not repeated, heartbeats begin again.
+    clock::sleep(Duration::from_secs(2)).await;
+    send_append(&mut heartbeats, Vec::new()).await;
+    assert_eq!(sent.0.lock().len(), 2);
+    tokio::time::resume();
+    voters.stop(1).await;
+}
+
+/// Sends an append of epoch 1, to which [`SentHeaders`] does not respond.
+async fn send_append(client: &mut SharedClient, entries: Vec<Entry>) {
+    let append = AppendEntriesRequest {
+        vote: VoteState::in_epoch(1).to_raft_vote(),
+        prev_log_id: None,
+        entries,
+        leader_commit: None,
+    };
+    let response = client.append_entries(append, RPCOption::new(Duration::MAX));
+    assert!(response.await.is_err());
 }
 
 #[tokio::test]

@@ -177,8 +177,8 @@ impl ProposalQueue {
         let (proposal, callers) = state.as_mut()?.take_batch()?;
         let stale = proposal.stale.clone();
         let (responder, response) = OneshotResponder::new_pair();
-        // openraft only puts the proposal into a channel here, whose few senders each wait for
-        // their response. So the future is ready at once, unless tokio makes it yield.
+        // openraft only puts the proposal into a channel here, which has room for 65,536 messages.
+        // So the future is ready at once, unless tokio makes it yield.
         let proposed = coop::unconstrained(raft.client_write_ff(proposal, Some(responder)));
         let Some(Ok(())) = proposed.now_or_never() else {
             *state = None;
@@ -246,8 +246,8 @@ pub(crate) async fn run_proposals(
         }
         while let Some(sent) = queue.propose(&raft) {
             let proposed = clock::now();
-            // Also stop waiting when the leadership ends. If a snapshot of the next leader replaces
-            // this entry, openraft never responds for it.
+            // Also stop waiting when the leadership ends. openraft responds only once a later leader
+            // has committed or replaced this entry.
             let response = tokio::select! {
                 biased;
                 () = queue.closed.notified() => continue,

@@ -1,8 +1,9 @@
 //! openraft's network, which passes its requests to the clients of `transport`.
 //!
 //! openraft sends the heartbeats and the appends for a voter from two tasks. Here they share one
-//! client and take turns. So a heartbeat carries all that the voter has acknowledged, by which that
-//! notices an older disk, and its timeout does not run while an append has the connection.
+//! client. So a heartbeat carries all that the voter has acknowledged, by which that notices an
+//! older disk. No heartbeat is sent while an append is under way or keeps failing. Its success would
+//! hide that the voter stores nothing, and a leader that cannot commit would never resign.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -43,6 +44,7 @@ impl Network {
         SharedClient {
             client: Arc::new(Mutex::new(client)),
             retry_backoff: self.peers.shared.settings.timeouts.retry_backoff,
+            is_for_heartbeats: false,
         }
     }
 }
@@ -53,7 +55,10 @@ impl RaftNetworkFactory<RaftTypes> for Network {
     async fn new_heartbeat_client(&mut self, voter: i32, member: &Member) -> SharedClient {
         let client = self.client(voter, member);
         self.unpaired.insert(voter, client.clone());
-        client
+        SharedClient {
+            is_for_heartbeats: true,
+            ..client
+        }
     }
 
     async fn new_client(&mut self, voter: i32, member: &Member) -> SharedClient {
@@ -67,6 +72,7 @@ pub(crate) struct SharedClient {
     /// It is locked for the whole of a request.
     client: Arc<Mutex<VoterClient>>,
     retry_backoff: Duration,
+    is_for_heartbeats: bool,
 }
 
 impl From<RequestError> for Unreachable<RaftTypes> {
@@ -87,7 +93,12 @@ impl RaftNetworkV2<RaftTypes> for SharedClient {
         rpc: AppendEntriesRequest<RaftTypes>,
         _option: RPCOption,
     ) -> Result<AppendResult<RaftTypes>, RPCError<RaftTypes>> {
-        let mut client = self.client.lock().await;
+        let mut client = if self.is_for_heartbeats {
+            let idle = self.client.try_lock().ok().filter(|it| !it.is_retrying());
+            idle.ok_or_else(|| Unreachable::from_string("an append takes its place"))?
+        } else {
+            self.client.lock().await
+        };
         Ok(client.send_entries(rpc).await.map_err(Unreachable::from)?)
     }
 

@@ -207,9 +207,9 @@ impl LogStore {
 /// Empties a log that ends before `last`, the last entry of a received snapshot, and lets it start
 /// after that entry.
 ///
-/// openraft purges such a log only after it has responded to the leader, whose next append must
-/// already find the new start. `pending` stays in the file until the old log is gone, which lets a
-/// restart finish the job.
+/// openraft would purge such a log only after the state machine has recorded the snapshot as
+/// committed, which already needs the new log and its voters. `pending` stays in the file until the
+/// old log is gone, which lets a restart finish the job.
 pub(crate) fn replace_log_before(shared: &Shared, last: EntryId) -> Result<(), Fault> {
     let _operation = shared.watch.begin();
     let mut log = shared.log.lock();

@@ -1,13 +1,13 @@
 //! Sends the appends, snapshots and vote requests of openraft to one other voter.
 
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use openraft::raft::{AppendEntriesRequest, AppendError, AppendResult, VoteRequest, VoteResponse};
 use tokio::sync::watch;
 
-use super::entry::{Entry, EntryId, RaftTypes};
+use super::entry::{Entry, EntryId, RaftTypes, epoch_of};
 use super::state_machine::RaftSnapshot;
 use super::vote::Vote;
 use crate::rpc::fragments::FragmentSize;
@@ -40,6 +40,8 @@ pub(super) struct VoterClient {
     /// The delay before the next append, which grows with each failed one.
     retry_delay: Duration,
     backoff: Backoff,
+    /// When the last append with batches ended, if it failed.
+    failed_at: Option<Instant>,
     /// Signals that a voter seems to be back, which ends the delay before the next append.
     returns: watch::Receiver<()>,
     /// The voter's directory id in the set of voters for which this client was made.
@@ -67,6 +69,7 @@ impl VoterClient {
             returns: peers.returns.subscribe(),
             retry_delay: Duration::ZERO,
             backoff: append_backoff(&peers),
+            failed_at: None,
             recorded_directory: member.directory,
             directory: peers.recent_directory(voter),
             acknowledged_offset: 0,
@@ -233,14 +236,43 @@ impl VoterClient {
             self.acknowledged_offset = 0;
             return;
         }
-        // A heartbeat that has waited behind an append names an earlier entry than that one.
+        // A heartbeat names an earlier entry if openraft has made it during the last append.
         let end_offset = self.log_position(last_entry).end_offset;
         self.acknowledged_offset = self.acknowledged_offset.max(end_offset);
         let has_whole_log = self.acknowledged_offset >= self.peers.shared.log.lock().end_offset();
         self.peers.record_append(self.voter, has_whole_log);
     }
 
+    /// Whether an append has just failed, which openraft repeats. This ends by itself, because
+    /// openraft may send a snapshot instead, through another client.
+    pub(super) fn is_retrying(&self) -> bool {
+        self.failed_at
+            .is_some_and(|at| clock::now() < at + 2 * RETRY_DELAY_MAX)
+    }
+
     pub(super) async fn send_entries(
+        &mut self,
+        rpc: AppendEntriesRequest<RaftTypes>,
+    ) -> Result<AppendResult<RaftTypes>, RequestError> {
+        let has_batches = !rpc.entries.is_empty();
+        let result = self.exchange_entries(rpc).await;
+        if has_batches {
+            self.failed_at = result.is_err().then(clock::now);
+        }
+        result
+    }
+
+    /// The checksum of a batch, or -1 if it is purged. Fails if a later leader has replaced it since
+    /// openraft made the request.
+    fn checksum_of(&self, id: EntryId) -> Result<i64, RequestError> {
+        match self.peers.shared.log.lock().position_of(id.index) {
+            None => Ok(-1),
+            Some(own) if own.epoch == epoch_of(id.leader_id.term) => Ok(own.checksum.into()),
+            Some(_) => Err(RequestError::failed("this node no longer leads")),
+        }
+    }
+
+    async fn exchange_entries(
         &mut self,
         rpc: AppendEntriesRequest<RaftTypes>,
     ) -> Result<AppendResult<RaftTypes>, RequestError> {
@@ -252,13 +284,9 @@ impl VoterClient {
         {
             return Ok(Err(AppendError::HigherVote(higher)));
         }
-        let checksum_of = |id: EntryId| {
-            let log = self.peers.shared.log.lock();
-            log.position_of(id.index).map(|it| it.checksum.into())
-        };
         let request = AppendBatchesRequest {
             before: self.log_position(rpc.prev_log_id),
-            before_checksum: rpc.prev_log_id.and_then(checksum_of).unwrap_or(-1),
+            before_checksum: rpc.prev_log_id.map_or(Ok(-1), |id| self.checksum_of(id))?,
             committed: self.log_position(rpc.leader_commit),
             batches: batches.concat().into(),
             ..self.heartbeat(&rpc.vote)

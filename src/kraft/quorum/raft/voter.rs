@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use openraft::rt::WatchReceiver;
-use openraft::{Config, ServerState, SnapshotPolicy};
+use openraft::{Config, ServerState, SnapshotPolicy, StepDownPolicy};
 use tokio::sync::{mpsc, oneshot};
 
 use super::elections::Elections;
@@ -19,7 +19,7 @@ use super::fetching::fetch_when_needed;
 use super::journal::{self, ProposalQueue};
 use super::network::Network;
 use super::state_machine::StateMachine;
-use super::store::LogStore;
+use super::store::{LogStore, election_from_vote};
 use super::voter_requests::{QueuedRequest, VoterRequests};
 use crate::fault::Fault;
 use crate::metadata_loader::MetadataLoader;
@@ -161,7 +161,7 @@ pub(crate) async fn run_voter(
     proposals.close();
     tasks.stop();
     result.unwrap_or_else(|fault| shared.report_fault(fault));
-    // `shutdown` fails only if openraft panicked, which was already reported.
+    // A failure of openraft was already reported.
     let _ = raft.shutdown().await;
     if let Some(epoch) = led_epoch {
         Box::pin(connections.end_epoch(epoch)).await;
@@ -200,9 +200,11 @@ fn raft_config(settings: &Settings) -> Config {
         // voters have timeouts of their own.
         heartbeat_interval: DAY_MS,
         election_timeout_min: 2 * DAY_MS,
-        // This is also the lease of a leader, without which it refuses proposals. Our leader
-        // resigns long before, and `request_vote` keeps the lease from delaying a failover.
-        election_timeout_max: 3 * DAY_MS,
+        // This is also the lease of a leader, without which it refuses proposals. It outlasts any
+        // pause of the process, and `request_vote` keeps it from delaying a failover.
+        election_timeout_max: 3650 * DAY_MS,
+        // A leader resigns before it is removed.
+        removed_leader_step_down: StepDownPolicy::Never,
         // A voter may return with an empty or an older disk.
         allow_log_reversion: Some(true),
         // The quorum triggers snapshots and purges itself: snapshots by log size and time, purges
@@ -253,13 +255,15 @@ async fn follow_raft_state(
 /// record is applied and no batch of an earlier leadership can reach the log any more.
 async fn publish_leadership(running: &RunningVoter) -> Result<(), Fault> {
     let (leader, epoch) = {
-        let server = running.raft.server_metrics();
-        let now = server.borrow_watched();
-        (now.current_leader, epoch_of(now.vote.leader_id.term))
+        // Both come from the stored vote. openraft's `current_leader` can be ahead of that, and
+        // would give one epoch two leaders.
+        let vote = running.raft.server_metrics().borrow_watched().vote;
+        let election = election_from_vote(&vote);
+        (election.leader, election.epoch)
     };
     let this_node = running.shared.settings.node_id;
     let mut next = LeaderAndEpoch {
-        leader: leader.map(NodeId),
+        leader,
         epoch: LeaderEpoch(epoch),
     };
     if next.leader == Some(this_node) && *running.shared.leadership.borrow() != next {
