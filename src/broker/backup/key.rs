@@ -50,7 +50,7 @@ impl Key {
     /// Derives the cipher and the fingerprint from the content of the key file. If that is text,
     /// its encoding and whitespace are ignored, so that saving it in an editor does not change the
     /// key.
-    fn derive(content: &[u8], path: &str) -> Option<Self> {
+    pub(crate) fn derive(content: &[u8], path: &str) -> Option<Self> {
         let text = String::from_iter(encoding::decode(content).text.split_whitespace());
         let is_text = text.bytes().all(|it| it.is_ascii_graphic());
         let secret = Some(if is_text { text.as_bytes() } else { content });

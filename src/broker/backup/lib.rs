@@ -21,6 +21,8 @@ pub mod catalog;
 pub mod cut;
 mod difference;
 mod fault;
+#[cfg(test)]
+mod fuzz_targets_test;
 mod key;
 pub mod restoring;
 mod saving;

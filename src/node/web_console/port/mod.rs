@@ -9,6 +9,8 @@
 //! - `files`: the page.
 
 mod files;
+#[cfg(test)]
+mod fuzz_targets_test;
 mod other_nodes;
 mod routes;
 mod sessions;

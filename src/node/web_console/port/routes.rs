@@ -382,7 +382,7 @@ impl ConsolePort {
     }
 }
 
-async fn handle(State(port): State<Arc<ConsolePort>>, request: Request) -> Response {
+pub(super) async fn handle(State(port): State<Arc<ConsolePort>>, request: Request) -> Response {
     let (head, body) = request.into_parts();
     let response = Box::pin(port.respond(&head, body)).await;
     protect(response.unwrap_or_else(|failure| port.refuse(&head, &failure)))

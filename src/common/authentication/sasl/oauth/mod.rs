@@ -18,6 +18,8 @@
 mod check;
 mod client_credentials;
 mod endpoint;
+#[cfg(test)]
+mod fuzz_targets_test;
 mod http;
 mod jwt;
 mod key_requests;

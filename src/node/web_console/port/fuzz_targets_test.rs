@@ -1,0 +1,80 @@
+//! The fuzz target for what the console does with a request before a login. hyper has parsed that
+//! request already.
+
+use std::net::Ipv4Addr;
+use std::sync::{Arc, LazyLock};
+
+use axum::body::{Body, to_bytes};
+use axum::extract::{Request, State};
+use axum::http::header::{CONTENT_SECURITY_POLICY, HOST};
+use futures_util::FutureExt;
+
+use super::routes::{ConsolePort, handle};
+use super::settings::PortSettings;
+use barnabas_config::{BrokerConfig, properties};
+use barnabas_http::Peer;
+use barnabas_os::fuzz_target;
+use barnabas_security::principal::Principal;
+
+/// It needs a login, and has no broker that could accept one.
+static PORT: LazyLock<Arc<ConsolePort>> = LazyLock::new(|| {
+    let options = "console.base.path=/kafka\nconsole.allowed.hosts=proxy.example";
+    let (config, _) = BrokerConfig::from_properties(&properties::parse_pairs(options)).unwrap();
+    let mut settings = PortSettings::new(&config, Ipv4Addr::LOCALHOST.into()).unwrap();
+    settings.needs_login = true;
+    ConsolePort::new(settings, Box::new(|| None))
+});
+
+#[test]
+fn console_requests() {
+    let call = "host: [::1]:1\ncontent-type: application/json\nsec-fetch-site: same-origin";
+    let proxied = format!("{call}\norigin: https://proxy.example\nbarnabas-session: a");
+    let seeds: [[&str; 4]; 5] = [
+        ["GET", "/kafka/", "host: localhost\naccept: text/html", ""],
+        ["HEAD", "//page/index.html", "host: proxy.example:80", ""],
+        ["POST", "/api/session", &proxied, ""],
+        ["POST", "/kafka/api/logout", call, ""],
+        [
+            "POST",
+            "/api/login",
+            call,
+            r#"{"user":"ann","password":"p"}"#,
+        ],
+    ];
+    let seeds = seeds.map(|parts| fuzz_target::join(&parts.map(str::as_bytes)));
+    fuzz_target::run("console_requests", &seeds, send);
+}
+
+/// The input has the method, the target, one header on each line, and the body. It counts as
+/// accepted if it gets the status 200, which the usual failures of a call have too.
+fn send(input: &[u8]) -> bool {
+    let [method, target, headers, body] = fuzz_target::split(input);
+    let peer = Peer {
+        address: (Ipv4Addr::LOCALHOST, 1).into(),
+        principal: Principal::ANONYMOUS,
+    };
+    let mut request = Request::builder().method(method).uri(target);
+    for line in String::from_utf8_lossy(headers).lines() {
+        let (name, value) = line.split_once(": ").unwrap_or((line, ""));
+        request = request.header(name, value);
+    }
+    let Ok(request) = request.extension(peer).body(Body::from(body.to_vec())) else {
+        return false;
+    };
+    let call = request.uri().path().split_once("/api/");
+    let needs_login = call.is_some_and(|(_, name)| !["session", "logout"].contains(&name));
+    let host_count = request.headers().get_all(HOST).iter().count();
+    let response = handle(State(PORT.clone()), request);
+    let response = response.now_or_never().unwrap();
+    assert!(response.headers().contains_key(CONTENT_SECURITY_POLICY));
+    if !response.status().is_success() {
+        return false;
+    }
+    assert_eq!(host_count, 1);
+    let body = to_bytes(response.into_body(), usize::MAX);
+    let body = body.now_or_never().unwrap().unwrap();
+    // A browser that asks for HTML gets a failure as plain text.
+    let json = serde_json::from_slice::<serde_json::Value>(&body).ok();
+    assert!(!needs_login || json.is_none_or(|it| it.get("error").is_some()));
+    true
+}
