@@ -59,7 +59,6 @@ fn first_cut() -> Cut {
     let topic = Record::Topic(TopicRecord {
         name: "t".into(),
         topic_id: TopicId(Uuid::ONE),
-        ..TopicRecord::default()
     });
     Cut {
         id,

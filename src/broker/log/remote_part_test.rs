@@ -157,7 +157,7 @@ fn an_upload_knows_the_producers_while_deletions_replace_the_only_snapshot() {
         for offset in 2..=END {
             fs::remove_file(snapshot_path(dir.path(), offset)).unwrap();
         }
-        let reader = log.reader().clone();
+        let reader = log.reader();
         let deletions = thread::spawn(move || (1..END).for_each(|it| delete_below(&mut log, it)));
         while !deletions.is_finished() {
             // An upload that meets a deleted segment fails, and is repeated.

@@ -691,7 +691,7 @@ const CHILD_LOG_DIR: &str = "BARNABAS_QUORUM_VICTIM";
 async fn append_until_killed(dir: &Path) {
     let mut node = TestNode::start_with(small_settings(dir)).await;
     let first = option_value(&node.image(), "n").map_or(0, |last| last + 1);
-    for value in first.. {
+    for value in first..=usize::MAX {
         node.set_option("n", value).await;
         println!("\ncommitted {value}");
     }

@@ -65,7 +65,7 @@ struct NewNode {
 impl Order {
     /// Whether an interrupted job is the answer to this order, and the store still allows it.
     pub fn is_met_by(&self, job: &Job, catalog: &Catalog) -> bool {
-        let former_id = Some(&self.cut.cluster_id).filter(|_| !self.is_rehearsal);
+        let former_id = (!self.is_rehearsal).then_some(&self.cut.cluster_id);
         let cluster_id = self.cluster_id.as_ref().or(former_id);
         let is_same = job.source() == Some(self.cut.name())
             && job.node == self.node

@@ -443,7 +443,7 @@ impl LogDir {
         let is_clean = self.clean_broker_epoch.is_some();
         // After a crash, the checkpoints may belong to the previous replica in this log directory.
         let is_sure = is_clean || !partition_dir.is_future;
-        let offsets = Some(self.previous_offsets(&partition_dir.partition)).filter(|_| is_sure);
+        let offsets = is_sure.then_some(self.previous_offsets(&partition_dir.partition));
         let name = &partition_dir.partition;
         let has_point = self.previous.lock().recovery_points.contains_key(name);
         let open = LogOpenOptions {

@@ -146,7 +146,7 @@ fn a_resume_point_beyond_the_recovery_point_is_ignored() {
 fn a_resume_point_that_does_not_match_the_indexes_is_removed() {
     type Damage = fn(&mut Vec<u8>);
     let damages: [(&str, Damage); 7] = [
-        ("index", |bytes| bytes.truncate(0)),
+        ("index", |bytes| bytes.clear()),
         ("index", |bytes| bytes.fill(0)),
         ("index", |bytes| bytes.fill(0x7f)),
         ("index", |bytes| {

@@ -33,7 +33,8 @@ impl CompactionLock {
     /// Starts a compaction of the records that were selected in `generation`, if they are
     /// unchanged.
     pub(crate) fn begin(&self, generation: u32) -> Option<MutexGuard<'_, ()>> {
-        Some(self.lock.lock()).filter(|_| self.generation() == generation)
+        let locked = self.lock.lock();
+        (self.generation() == generation).then_some(locked)
     }
 
     /// Stops a running compaction and blocks until it has ended.

@@ -133,7 +133,7 @@ fn visit_topics(ctx: &RequestContext, topics: impl Iterator<Item = Part>, keep: 
             keep(part);
             continue;
         };
-        for (index, _) in topic.partitions.iter() {
+        for index in topic.partitions.keys() {
             keep(part.with_partition(*index));
         }
     }

@@ -157,7 +157,7 @@ fn to_json(ctx: &Context, sample: &Sample, time: i64, warnings: Vec<String>) -> 
         "hasController": controller.is_some(),
         "topics": topics,
         "partitions": partitions,
-        "groups": Some(groups.count()).filter(|_| !sample.lacks_groups && sample.omitted_groups == 0),
+        "groups": (!sample.lacks_groups && sample.omitted_groups == 0).then_some(groups.count()),
         "brokers": Value::from_iter(brokers),
         "voters": ctx.sees(Resource::Cluster).then(|| quorum::unknown_voters(ctx)),
         "belowMinimum": behind.iter().filter(|it| is_below_minimum(ctx, it.topic, it.state)).count(),

@@ -142,7 +142,7 @@ fn an_interrupted_topic_takes_no_record_until_the_command_is_repeated() {
             client,
             "keys",
             &(number % 7).to_string(),
-            Some(&*format!("{number:100}")).filter(|_| number % 5 != 0),
+            (number % 5 != 0).then_some(&*format!("{number:100}")),
         );
     }
     wait_until("the log is compacted", || {

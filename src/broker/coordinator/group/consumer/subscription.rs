@@ -111,7 +111,8 @@ pub(crate) fn resolve_regexes(
         let matching = visible
             .take_while(|_| !is_late())
             .filter(|name| regex.as_ref().is_some_and(|it| it.matches(name)));
-        Some((pattern.clone(), matching.cloned().collect())).filter(|_| !is_late())
+        let matching = matching.cloned().collect();
+        (!is_late()).then(|| (pattern.clone(), matching))
     };
     unresolved.patterns.iter().map(resolve).collect()
 }
