@@ -90,6 +90,8 @@ impl Compression {
                     .block_mode(BlockMode::Independent);
                 let mut out = FrameEncoder::with_frame_info(info, output_for(records));
                 out.write_all(records)?;
+                // Otherwise the header of a short frame would state its size, unlike Kafka's.
+                out.flush()?;
                 out.finish().map_err(io::Error::other)
             }
             Codec::Zstd => {
@@ -358,6 +360,14 @@ mod tests {
         let mut out = FrameEncoder::with_frame_info(info, Vec::new());
         out.write_all(&text()).unwrap();
         assert!(decompress(Codec::Lz4, &out.finish().unwrap(), 1 << 20).is_err());
+    }
+
+    #[test]
+    fn an_lz4_frame_has_the_header_of_kafka() {
+        for len in [0, 100, 100_000] {
+            let packed = Compression::from(Codec::Lz4).compress(&vec![7; len]);
+            assert_eq!(packed.unwrap()[..7], *b"\x04\x22\x4d\x18\x60\x40\x82");
+        }
     }
 
     #[test]
