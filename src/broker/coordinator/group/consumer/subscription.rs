@@ -103,7 +103,8 @@ pub(crate) fn resolve_regexes(
     image: &MetadataImage,
     is_late: &dyn Fn() -> bool,
 ) -> Option<ResolvedRegexes> {
-    let resolve = |pattern: &Arc<str>| {
+    let mut resolved = Vec::new();
+    for pattern in &unresolved.patterns {
         // A regular expression that only a later version accepts matches no topics here.
         let regex = TopicRegex::compile(pattern).ok();
         let names = image.topics.iter().map(|topic| &topic.name);
@@ -111,10 +112,12 @@ pub(crate) fn resolve_regexes(
         let matching = visible
             .take_while(|_| !is_late())
             .filter(|name| regex.as_ref().is_some_and(|it| it.matches(name)));
-        let matching = matching.cloned().collect();
-        (!is_late()).then(|| (pattern.clone(), matching))
-    };
-    unresolved.patterns.iter().map(resolve).collect()
+        resolved.push((pattern.clone(), matching.cloned().collect()));
+        if is_late() {
+            return None;
+        }
+    }
+    Some(resolved)
 }
 
 #[cfg(test)]
