@@ -1,7 +1,7 @@
 //! Cuts stay complete while leaders change, and those of a large cluster stay small.
 
 use std::fs;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use protocol_tests::skip_unless_barnabas;
 
@@ -15,6 +15,13 @@ fn size(object: &Path) -> u64 {
     fs::metadata(object).map_or(0, |it| it.len())
 }
 
+/// The first copy of the newest base. Only a base has two objects here.
+fn newest_base(site: &Site) -> PathBuf {
+    let packs = site.objects("packs");
+    let second_copy = packs.iter().rfind(|it| it.extension().unwrap() == "1");
+    second_copy.expect("a base").with_extension("0")
+}
+
 #[test]
 fn the_cuts_of_a_large_cluster_are_small_and_survive_a_lost_copy_of_their_base() {
     skip_unless_barnabas!();
@@ -24,21 +31,19 @@ fn the_cuts_of_a_large_cluster_are_small_and_survive_a_lost_copy_of_their_base()
     client.create_topic("t", 1);
     client.create_topic("wide", PARTITIONS);
     node.wait_for_cut();
-    let first_copy = site.objects("packs").remove(0);
-    for offset in 0..3 {
-        write(client, offset..offset + 1);
+    // A base from before all partitions were saved is replaced only after several cuts.
+    let mut end = 0;
+    node.broker.wait_until("a cut is far below its base", || {
+        write(client, end..end + 1);
+        end += 1;
         node.wait_for_cut();
-    }
-    let last = size(&site.objects("cuts").pop().unwrap());
-    assert!(
-        last * 4 < size(&first_copy),
-        "{last} and {}",
-        size(&first_copy)
-    );
+        let last = size(&site.objects("cuts").pop().unwrap());
+        end >= 3 && last * 4 < size(&newest_base(&site))
+    });
     node.destroy();
-    fs::remove_file(first_copy).unwrap();
+    fs::remove_file(newest_base(&site)).unwrap();
     let client = &mut node.restore("");
-    assert_log(client, 0..3);
+    assert_log(client, 0..end);
     assert_eq!(client.end_offset("wide", PARTITIONS - 1), 0);
     node.wait_for_cut();
     node.expect("backup verify", 0, &["is intact"]);
