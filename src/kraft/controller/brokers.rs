@@ -337,7 +337,15 @@ impl ControllerState {
         self.sessions.extend_session(id, now.instant);
         let wanted_logs = self.exchange_log_descriptions(now.instant, request);
         let leads = || self.leads_any_partition(id);
-        let (current, next) = self.sessions.current_and_next_state(request, leads);
+        let (current, mut next) = self.sessions.current_and_next_state(request, leads);
+        if current == BrokerControlState::Unfenced
+            && next == BrokerControlState::ControlledShutdown
+            && self.sessions.may_postpone_shutdown(id, now.instant)
+            && self.lacks_confirmed_successor(id)
+        {
+            // The broker goes on leading, and asks again. Its partition would have no leader.
+            next = current;
+        }
         let offline = self.handle_offline_directories(request);
         // A partition must not get a leader whose directory the same heartbeat reports as failed.
         let is_confirmed_now =
@@ -382,6 +390,17 @@ impl ControllerState {
     fn leads_any_partition(&self, id: NodeId) -> bool {
         let leads = |topic: &Arc<Topic>| topic.partitions.values().any(|p| p.leader == id);
         self.image.topics.iter().any(leads)
+    }
+
+    /// Whether a broker leads a partition that others could take over, but all of them are in doubt.
+    fn lacks_confirmed_successor(&self, id: NodeId) -> bool {
+        let is_successor = |other: &&NodeId| **other != id && self.image.brokers.is_active(**other);
+        let topics = self.image.topics.iter();
+        let partitions = topics.flat_map(|topic| topic.partitions.values());
+        partitions.filter(|it| it.leader == id).any(|partition| {
+            let mut successors = partition.isr.iter().filter(is_successor).peekable();
+            successors.peek().is_some() && successors.all(|it| self.sessions.is_in_doubt(*it))
+        })
     }
 
     /// Creates the records that move a broker into the state `next`.

@@ -102,6 +102,29 @@ fn a_partition_waits_for_a_replica_in_doubt_rather_than_electing_uncleanly() {
 }
 
 #[test]
+fn a_leader_that_stops_after_a_failover_leads_until_a_successor_is_confirmed() {
+    let (mut cluster, [one, _, three]) = with_topic(new_cluster());
+    cluster.story.reloads();
+    assert!(!cluster.request_shutdown(one).in_controlled_shutdown);
+    assert_eq!(cluster.partition("t", 0).leader, NodeId(1));
+    cluster.send_heartbeat(three);
+    assert!(cluster.request_shutdown(one).in_controlled_shutdown);
+    assert_eq!(cluster.partition("t", 0).leader, NodeId(3));
+    cluster.check_reload();
+}
+
+#[test]
+fn a_leader_that_stops_waits_only_briefly_for_silent_successors() {
+    let (mut cluster, [one, _, _]) = with_topic(new_cluster());
+    cluster.story.reloads();
+    assert!(!cluster.request_shutdown(one).in_controlled_shutdown);
+    cluster.story.sleeps(secs(1));
+    assert!(cluster.request_shutdown(one).in_controlled_shutdown);
+    assert_eq!(cluster.partition("t", 0).leader, NO_LEADER);
+    cluster.check_reload();
+}
+
+#[test]
 fn the_last_leader_is_elected_in_every_order_of_return() {
     let without_elr = || cluster_at_metadata_version(17);
     let outages: [fn(&mut TestCluster, [BrokerProcess; 3]); 4] = [

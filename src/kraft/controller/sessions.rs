@@ -26,6 +26,10 @@ use barnabas_base::timers::Timers;
 
 use super::requests::Heartbeat;
 
+/// How long a controlled shutdown waits for a successor in doubt. A broker that runs sends a
+/// heartbeat as soon as it sees a new controller or a fenced broker.
+const POSTPONEMENT_MAX: Duration = Duration::from_secs(1);
+
 /// The timers of the controller.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub(super) enum Deadline {
@@ -63,6 +67,8 @@ struct BrokerSession {
     /// The last metadata offset when the controlled shutdown began, or `None` if the broker is not
     /// stopping. The broker may stop once all active brokers have read up to this offset.
     shutdown_offset: Option<i64>,
+    /// When the broker first asked for a controlled shutdown.
+    shutdown_wanted_since: Option<Instant>,
     /// The end of the broker's session, or `None` if it has none.
     valid_until: Option<Instant>,
     /// The time of the last sign of life, or `None` if the broker is in doubt.
@@ -105,6 +111,7 @@ impl BrokerSessions {
             fenced,
             metadata_offset: -1,
             shutdown_offset: None,
+            shutdown_wanted_since: None,
             valid_until: None,
             last_seen: None,
         });
@@ -150,6 +157,15 @@ impl BrokerSessions {
         self.brokers
             .get(&id)
             .is_some_and(|session| session.last_seen.is_none())
+    }
+
+    /// Whether the controlled shutdown of a broker may begin later. The first call starts the time.
+    pub(super) fn may_postpone_shutdown(&mut self, id: NodeId, now: Instant) -> bool {
+        let Some(session) = self.brokers.get_mut(&id) else {
+            return false;
+        };
+        let since = session.shutdown_wanted_since.get_or_insert(now);
+        now < *since + POSTPONEMENT_MAX
     }
 
     pub(super) fn has_session(&self, id: NodeId) -> bool {

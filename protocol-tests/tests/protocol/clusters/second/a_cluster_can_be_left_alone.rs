@@ -112,22 +112,12 @@ fn a_first_start_a_rolling_restart_and_a_stop_log_no_warning() {
         cluster.restart(id);
         server.wait_for("/readyz?synced", "200 ready");
     }
-    let formatted = "formatted an empty directory";
-    assert_no_warning_but(&cluster, &[formatted]);
-
-    // Node 2 may stop just after it has become the active controller. That elects no broker before
-    // its first heartbeat, so the partitions of node 2 are then without a leader for a moment.
-    let waiting = r#"old_leader=2 reason="the old leader is shutting down""#;
     (1..=3).for_each(|id| cluster.stop(id));
-    assert_no_warning_but(&cluster, &[formatted, waiting]);
-}
-
-fn assert_no_warning_but(cluster: &Cluster, expected: &[&str]) {
     for id in 1..=3 {
         let log = cluster.node(id).output();
         let is_loud = |line: &&str| line.contains(" WARN ") || line.contains(" ERROR ");
         let mut lines = Vec::from_iter(log.lines().filter(is_loud));
-        lines.retain(|line| !expected.iter().any(|it| line.contains(it)));
+        lines.retain(|it| !it.contains("formatted an empty directory"));
         assert_eq!(lines, [""; 0], "node {id}");
     }
 }
