@@ -1,18 +1,16 @@
 //! Collects the samples of one scrape as text for Prometheus.
 //!
-//! The exporter's recorder is not used, only its formatting: it cannot take histograms that are
+//! The exporter's recorder is not used, only its escaping: it cannot take histograms that are
 //! counted elsewhere, and it would keep series after the end of what they describe.
 
 use std::collections::BTreeMap;
-use std::fmt::Write;
+use std::fmt::{Display, Write};
 use std::sync::Arc;
 use std::time::Duration;
 
 use aws_lc_rs::digest::{SHA256, digest};
-use metrics::{Key, Label};
-use metrics_exporter_prometheus::LabelSet;
 use metrics_exporter_prometheus::formatting::{
-    sanitize_label_value, write_help_line, write_metric_line, write_type_line,
+    sanitize_label_value, write_help_line, write_type_line,
 };
 
 use super::table::{Kind, METRICS, Metric};
@@ -63,25 +61,26 @@ impl Exposition {
         let Some((first, _)) = samples.first() else {
             return;
         };
-        let labels = label_set(*first, labels);
+        let labels = label_list(*first, labels);
         for (metric, value) in samples {
             debug_assert_eq!(metric.declaration().labels, first.declaration().labels);
             debug_assert_ne!(metric.declaration().kind, Kind::Histogram);
-            self.write(*metric, None, &labels, None, *value);
+            self.write(*metric, "", &labels, *value);
         }
     }
 
     pub(super) fn add_histogram(&mut self, metric: Metric, labels: &[&LabelValue], of: &Histogram) {
         debug_assert_eq!(metric.declaration().kind, Kind::Histogram);
-        let labels = label_set(metric, labels);
+        let labels = label_list(metric, labels);
+        let separator = if labels.is_empty() { "" } else { "," };
+        let up_to = |bound: &dyn Display| format!("{labels}{separator}le=\"{bound}\"");
         let count = of.count().value();
         for (bound, count) in of.cumulative_counts() {
-            let bound = bound.value().to_string();
-            self.write(metric, Some("bucket"), &labels, Some(&bound), count.value());
+            self.write(metric, "_bucket", &up_to(&bound.value()), count.value());
         }
-        self.write(metric, Some("bucket"), &labels, Some("+Inf"), count);
-        self.write(metric, Some("sum"), &labels, None, of.sum().value());
-        self.write(metric, Some("count"), &labels, None, count);
+        self.write(metric, "_bucket", &up_to(&"+Inf"), count);
+        self.write(metric, "_sum", &labels, of.sum().value());
+        self.write(metric, "_count", &labels, count);
     }
 
     /// Adds a sample that a client has pushed, and returns the bytes that this adds to the text.
@@ -103,23 +102,17 @@ impl Exposition {
         self.add(Metric::Omitted, &[&kind.into()], count);
     }
 
-    fn write(
-        &mut self,
-        metric: Metric,
-        suffix: Option<&'static str>,
-        labels: &LabelSet,
-        bound: Option<&str>,
-        value: f64,
-    ) {
+    fn write(&mut self, metric: Metric, suffix: &str, labels: &str, value: f64) {
         let out = &mut self.lines[metric as usize];
-        let name = metric.declaration().name;
-        let bound = bound.map(|bound| ("le", bound));
-        let value: &dyn std::fmt::Display = if value == f64::INFINITY {
-            &"+Inf"
+        out.extend([metric.declaration().name, suffix]);
+        if !labels.is_empty() {
+            out.extend(["{", labels, "}"]);
+        }
+        if value == f64::INFINITY {
+            out.push_str(" +Inf\n");
         } else {
-            &value
-        };
-        write_metric_line(out, name, suffix, labels, bound, value, None);
+            let _ = writeln!(out, " {value}");
+        }
     }
 
     /// The whole text, in the order of the table.
@@ -150,14 +143,14 @@ impl LabelValue {
 
 /// Pairs the label names of `metric` with `values`. Without values, the result stands for the sum
 /// over all values of the labels.
-fn label_set(metric: Metric, values: &[&LabelValue]) -> LabelSet {
+fn label_list(metric: Metric, values: &[&LabelValue]) -> String {
     let names = metric.declaration().labels;
     debug_assert!(values.is_empty() || values.len() == names.len());
-    let labels = names.iter().zip(values);
-    let labels: Vec<_> = labels
-        .map(|(name, it)| Label::new(*name, it.0.clone()))
-        .collect();
-    LabelSet::from_key_and_global(&Key::from_parts("", labels), &Default::default())
+    let mut labels = String::new();
+    for (name, value) in names.iter().zip(values) {
+        value.append_as(name, &mut labels);
+    }
+    labels
 }
 
 impl From<&str> for LabelValue {
