@@ -130,9 +130,8 @@ unsafe impl GlobalAlloc for Allocator {
             // SAFETY: `map_pages` returned this block for the same size.
             unsafe { unmap_pages(block, layout.size()) };
         } else {
-            // `MiMalloc::dealloc` relies on the layout, but we may have asked for the size of a class.
-            // SAFETY: mimalloc returned this block.
-            unsafe { libmimalloc_sys::mi_free(block.cast()) };
+            // SAFETY: mimalloc returned this block for the same layout.
+            unsafe { MiMalloc.dealloc(block, layout) };
         }
     }
 

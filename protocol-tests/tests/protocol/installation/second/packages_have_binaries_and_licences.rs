@@ -108,7 +108,7 @@ fn the_notices_match_the_linked_libraries() {
     let notices = PackagingDirectory::new()
         .shell(r#""$SOURCE/scripts/notices" --check && cat "$SOURCE/packaging/NOTICES.txt""#);
     for expected in [
-        "mimalloc/LICENSE",
+        "c_src/mimalloc/",
         "zstd/LICENSE",
         "Rust's standard library",
         "JavaScript preact",
