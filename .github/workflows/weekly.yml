@@ -37,6 +37,10 @@ jobs:
               rustup component add rust-src
               BARNABAS_STRESS_SEEDS=200 scripts/sanitize address
               BARNABAS_STRESS_SEEDS=200 scripts/sanitize thread
+          - name: Miri
+            command: |
+              rustup toolchain install nightly --profile minimal --component miri,rust-src
+              scripts/miri
           - name: New seeds of clusters
             command: scripts/cluster-seeds 5000 "$((GITHUB_RUN_NUMBER * 5000))"
           - name: New seeds of crashes

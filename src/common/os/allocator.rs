@@ -189,7 +189,7 @@ mod tests {
 
     use super::*;
     use crate::random::TestRng;
-    use crate::testkit::stress_seeds;
+    use crate::testkit::{steps, stress_seeds};
 
     #[test]
     fn stress_gives_no_block_to_two_owners_when_threads_free_each_others() {
@@ -206,7 +206,7 @@ mod tests {
 
     /// Fills blocks with one byte each, and resizes or frees those that other threads have filled.
     fn exchange_blocks(shelf: &[Mutex<Vec<u8>>], mut rng: TestRng) {
-        for mark in (0..=u8::MAX).cycle().take(5000) {
+        for mark in (0..=u8::MAX).cycle().take(steps(5000)) {
             let mut any_length = || rng.next_below(10_000) >> rng.next_below(10);
             let mut block = vec![mark; any_length()];
             let new_length = any_length();
@@ -246,7 +246,7 @@ mod tests {
     fn reused_blocks_do_not_overlap() {
         with_block_cache(|| {
             let mut blocks = vec![Vec::new(); 61];
-            for (step, mark) in (0..20_000_usize).zip((0..61_u8).cycle()) {
+            for (step, mark) in (0..steps(20_000)).zip((0..61_u8).cycle()) {
                 let block = &mut blocks[usize::from(mark)];
                 let len = (step * 7919 % 9000) >> (step % 8);
                 assert_eq!(*block, vec![mark; block.len()]);

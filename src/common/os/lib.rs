@@ -4,6 +4,8 @@
 
 pub mod allocation;
 pub mod allocator;
+#[cfg(miri)]
+mod allocator_for_miri;
 mod block_cache;
 pub mod clock;
 pub mod clock_jumps;

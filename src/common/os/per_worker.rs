@@ -175,7 +175,7 @@ mod tests {
 
     use super::*;
     use crate::random::TestRng;
-    use crate::testkit::{on_worker, stress_seeds};
+    use crate::testkit::{on_worker, steps, stress_seeds};
 
     #[test]
     fn no_two_workers_share_a_cache_line() {
@@ -210,7 +210,7 @@ mod tests {
     /// Returns the number of writes, each of which adds one to both numbers.
     fn read_and_write(lock: &ReadMostly<[usize; 2]>, mut rng: TestRng) -> usize {
         let mut writes = 0;
-        for _ in 0..300 {
+        for _ in 0..steps(1000) {
             let writer = match rng.next_below(8) {
                 0 => Some(lock.write()),
                 1 => lock.try_write(),

@@ -48,6 +48,12 @@ pub fn on_worker<T: Send>(worker: usize, work: impl FnOnce() -> T + Send) -> T {
     })
 }
 
+/// The steps of a loop in a test. Miri is far slower than a processor, and runs a hundredth of them.
+#[cfg(test)]
+pub(crate) fn steps(count: usize) -> usize {
+    if cfg!(miri) { count / 100 } else { count }
+}
+
 /// The seeds of a stress test: two fixed ones, or `BARNABAS_STRESS_SEEDS` new ones.
 #[cfg(test)]
 pub(crate) fn stress_seeds() -> impl Iterator<Item = u64> {
