@@ -143,7 +143,7 @@ mod release_alone {
         let total = count_warm_run(&mut broker, scrape_completely).unwrap();
         let cost = total.per_request(attempts.get());
         println!("note: a scrape: {cost:?}, the mean of {}", attempts.get());
-        assert!(cost.instructions < 270e6, "{cost:?}");
+        assert!(cost.instructions < 180e6, "{cost:?}");
     }
 
     #[test]
