@@ -315,6 +315,19 @@ impl Connection {
         self.offset_at(topic, partition, -1)
     }
 
+    /// Whether a partition is ready and ends at this offset. A node applies a change before it
+    /// responds to the client that has made it, but other clients can meet it half applied.
+    #[track_caller]
+    pub fn ends_at(&mut self, topic: &str, partition: i32, end: i64) -> bool {
+        let response = self.call(7, &list_offsets(topic, partition, -1));
+        let row = &response.topics[0].partitions[0];
+        if NOT_YET.contains(&row.error_code) {
+            return false;
+        }
+        assert_eq!(row.error_code, 0, "ListOffsets of {topic}-{partition}");
+        row.offset == end
+    }
+
     /// The log start offset of partition 0.
     #[track_caller]
     pub fn start_offset(&mut self, topic: &str) -> i64 {

@@ -136,7 +136,7 @@ fn topics_partitions_options_and_log_starts_are_followed() {
     to_third.topic_data[0].partition_data[0].index = 2;
     source.call(9, &to_third);
     wait_until("the new partition is copied", || {
-        partition_count(&mut target, "shop-a") == 3 && target.end_offset("shop-a", 2) == 2
+        partition_count(&mut target, "shop-a") == 3 && target.ends_at("shop-a", 2, 2)
     });
 
     alter_option(&mut source, (TOPIC, "shop-a"), "segment.ms", None);

@@ -66,7 +66,7 @@ pub(super) fn partition_count(client: &mut Connection, topic: &str) -> usize {
 #[track_caller]
 pub(super) fn wait_for_end(client: &mut Connection, topic: &str, end: i64) {
     wait_until(&format!("{topic} ends at {end}"), || {
-        partition_count(client, topic) > 0 && client.end_offset(topic, 0) == end
+        partition_count(client, topic) > 0 && client.ends_at(topic, 0, end)
     });
 }
 

@@ -32,8 +32,7 @@ fn write_lost(client: &mut Connection, count: usize) {
 
 fn wait_for_end(client: &mut Connection, end: i64) {
     wait_until("the copy has caught up", || {
-        client.call(12, &metadata("t")).topics[0].error_code == 0
-            && client.end_offset("t", 0) == end
+        client.call(12, &metadata("t")).topics[0].error_code == 0 && client.ends_at("t", 0, end)
     });
 }
 
