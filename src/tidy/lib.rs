@@ -5,7 +5,7 @@
 mod dependencies;
 mod plain_rust;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::Path;
 use std::sync::LazyLock;
@@ -217,6 +217,24 @@ fn the_scripts_for_seeds_select_tests_in_each_of_their_crates() {
             assert!(tests.any(is_selected), "{script} runs nothing of {package}");
         }
     }
+}
+
+/// `scripts/fuzz-targets` runs only the targets that have a parser in its list.
+#[test]
+fn each_fuzz_target_is_listed_with_the_files_of_its_parser() {
+    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
+    let mut listed = BTreeSet::new();
+    let list = read_from_root("protocol-tests/fixtures/fuzz/parsers.txt");
+    let rows = list.lines().filter(|line| !line.starts_with('#'));
+    for (target, place) in rows.filter_map(|row| row.split_once(' ')) {
+        assert!(root.join(place.trim()).exists(), "{place} is missing");
+        listed.insert(target);
+    }
+    let modules = FILES
+        .iter()
+        .filter(|(file, _)| file.ends_with("fuzz_targets_test.rs"));
+    let targets = modules.flat_map(|(_, text)| quoted_after(text, "fuzz_target::run(\""));
+    assert_eq!(BTreeSet::from_iter(targets), listed);
 }
 
 /// Returns each text between `start` and the next double quote.

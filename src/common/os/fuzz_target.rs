@@ -6,7 +6,7 @@
 #![expect(clippy::unwrap_used, reason = "only tests run this code")]
 
 use std::ffi::{CString, c_char, c_int, c_void};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::{Once, OnceLock};
 use std::{env, fs, slice};
 
@@ -34,19 +34,28 @@ pub fn run(name: &str, seeds: &[Vec<u8>], target: Target) {
         let text = String::from_utf8_lossy(seed);
         assert!(target(seed), "seed {nth} is refused: {text:.300}");
     }
-    for entry in fs::read_dir(Path::new(FINDINGS).join(name))
-        .into_iter()
-        .flatten()
-    {
+    let findings = Path::new(FINDINGS).join(name);
+    if findings.exists() {
+        replay(&findings, target);
+    }
+    let Some(corpus) = env::var_os("BARNABAS_FUZZ_CORPUS").map(PathBuf::from) else {
+        return;
+    };
+    for (nth, seed) in seeds.iter().enumerate() {
+        fs::write(corpus.join(format!("seed-{nth}")), seed).unwrap();
+    }
+    match env::var("BARNABAS_FUZZ_ARGUMENTS") {
+        Ok(arguments) => run_libfuzzer(&arguments, target),
+        // This is how the coverage of a corpus is measured.
+        Err(_) => replay(&corpus, target),
+    }
+}
+
+fn replay(directory: &Path, target: Target) {
+    for entry in fs::read_dir(directory).unwrap() {
         let path = entry.unwrap().path();
         println!("{}", path.display());
         target(&fs::read(path).unwrap());
-    }
-    if let Some(corpus) = env::var_os("BARNABAS_FUZZ_CORPUS") {
-        for (nth, seed) in seeds.iter().enumerate() {
-            fs::write(Path::new(&corpus).join(format!("seed-{nth}")), seed).unwrap();
-        }
-        run_libfuzzer(target);
     }
 }
 
@@ -66,10 +75,9 @@ pub fn split<const N: usize>(mut input: &[u8]) -> [&[u8]; N] {
     })
 }
 
-/// Ends the process. `BARNABAS_FUZZ_ARGUMENTS` has one argument of libFuzzer on each line.
-fn run_libfuzzer(target: Target) {
+/// Ends the process. `arguments` has one argument of libFuzzer on each line.
+fn run_libfuzzer(arguments: &str, target: Target) {
     RUNNING_TARGET.set(target).unwrap();
-    let arguments = env::var("BARNABAS_FUZZ_ARGUMENTS").unwrap_or_default();
     let arguments = ["fuzz-target"].into_iter().chain(arguments.lines());
     let mut arguments = Vec::from_iter(arguments.map(|it| CString::new(it).unwrap().into_raw()));
     let mut count = c_int::try_from(arguments.len()).unwrap();
