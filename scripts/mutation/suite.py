@@ -11,7 +11,7 @@ from pathlib import Path
 
 from .tree import Message
 
-RELEASE_MODULES = {"release", "release_alone"}
+LATER_TIER_MODULES = {"release", "release_alone", "long"}
 # These test the tests, and the text of the sources.
 IGNORED_PROGRAMS = {"protocol_tests", "benchmarks", "bench", "run-tests", "barnabas_tidy"}
 FIRST_RUN_SECONDS_MAX = 600
@@ -54,7 +54,7 @@ def find_tests(messages: list[Message]) -> list[Test]:
         tests += [
             Test(message["target"]["name"], path, message["executable"], directory)
             for path in paths
-            if RELEASE_MODULES.isdisjoint(path.split("::"))
+            if LATER_TIER_MODULES.isdisjoint(path.split("::"))
         ]
     return tests
 

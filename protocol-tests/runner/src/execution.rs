@@ -131,7 +131,7 @@ impl Run<'_> {
         }
         let limit = match job.tier {
             Tier::First | Tier::Second => TIME_LIMIT,
-            Tier::Release => RELEASE_TIME_LIMIT,
+            Tier::Release | Tier::Long => RELEASE_TIME_LIMIT,
         };
         let is_in_time = wait_or_kill(pid, &signals, limit);
         signals.mark_ended();

@@ -3,13 +3,14 @@
 use super::programs::Test;
 
 /// The module of the tests of the release tier beside which no other test may run.
-const ALONE: &str = "release_alone";
+const RELEASE_ALONE: &str = "release_alone";
 
 /// The modules that put their tests into a later tier. The innermost one applies.
-const TIER_MODULES: [(&str, Tier); 3] = [
+const TIER_MODULES: [(&str, Tier); 4] = [
     ("second", Tier::Second),
     ("release", Tier::Release),
-    (ALONE, Tier::Release),
+    (RELEASE_ALONE, Tier::Release),
+    ("long", Tier::Long),
 ];
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -17,16 +18,19 @@ pub(crate) enum Tier {
     First,
     Second,
     Release,
+    /// What would make the release tier too long. Each of these tests runs alone.
+    Long,
 }
 
 impl Tier {
-    const ALL: [Self; 3] = [Self::First, Self::Second, Self::Release];
+    const ALL: [Self; 4] = [Self::First, Self::Second, Self::Release, Self::Long];
 
     pub(crate) fn name(self) -> &'static str {
         match self {
             Self::First => "first",
             Self::Second => "second",
             Self::Release => "release",
+            Self::Long => "long",
         }
     }
 
@@ -56,7 +60,7 @@ impl Job {
         for part in test.path.split("::") {
             if let Some((module, its_tier)) = TIER_MODULES.iter().find(|it| it.0 == part) {
                 tier = *its_tier;
-                is_alone = *module == ALONE;
+                is_alone = *module == RELEASE_ALONE || tier == Tier::Long;
             } else {
                 name = format!("{name}::{part}");
             }
@@ -116,6 +120,7 @@ mod tests {
             ("second::a::b", Tier::Second, false),
             ("second::a::release::b", Tier::Release, false),
             ("release::a::release_alone::b", Tier::Release, true),
+            ("release::a::long::b", Tier::Long, true),
         ] {
             let job = job(path);
             assert_eq!(job.name, "p::a::b");

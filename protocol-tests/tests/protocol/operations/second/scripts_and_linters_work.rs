@@ -35,7 +35,8 @@ case $1$2 in
   --list)
     printf '%s: test\n' a::passes second::b::fails second::b::exits second::b::skips \
       c::release::upgrades::pass c::release::requests_stay_within_their_cost_limits \
-      c::release::killed_nodes_lose_no_record c::release::mutated_requests_do_no_harm::mutated
+      c::release::killed_nodes_lose_no_record c::release::mutated_requests_do_no_harm::mutated \
+      c::long::measures
     exit ;;
   *fails) echo 'the cause'; exit 101 ;;
   *exits) exit 0 ;;
@@ -204,6 +205,7 @@ fn scripts_accept_their_documented_options() {
         ("test --repeat=2 passes", 0, "\n2 passed, 0 failed"),
         ("test --repeat a", 2, "needs a number"),
         ("test release new-seeds", 0, "\n4 passed, 0 failed"),
+        ("test long new-seeds", 0, "BARNABAS_CLUSTER_SEEDS=5000"),
         ("test a protocol", 2, "would select all"),
         ("test protocol ", 2, "a name is empty"),
         ("test quick a", 2, "no further arguments"),
@@ -288,6 +290,7 @@ fn each_tier_gets_its_binary_and_the_first_installs_nothing() {
         ("test protocol -- --ignored", true, " -- c::"),
         ("test skips", true, "skips has debug/barnabas"),
         ("test upgrades", true, "pass has release/barnabas"),
+        ("test long measures", true, "measures has release/barnabas"),
         ("test release pass", true, "installs earlier-release"),
     ] {
         let output = copy.run(line).expect_success().text();
