@@ -151,6 +151,7 @@ fn scripts_accept_their_documented_options() {
         ("cluster --port", 2, "--port 19092"),
         ("cluster --binary false", 1, "did not start"),
         ("cluster-kills 7", 0, "PROTOCOL_TESTS_KILLS=7"),
+        ("coverage --help", 0, "llvm-tools"),
         ("crash-seeds --help", 0, "scripts/crash-seeds 500 20000"),
         ("crash-seeds 500 20000", 0, "BARNABAS_CRASH_SEEDS=500"),
         ("crash-seeds 500 20000", 0, "BARNABAS_CRASH_FIRST=20000"),
@@ -168,6 +169,8 @@ fn scripts_accept_their_documented_options() {
             "unknown broker nobody",
         ),
         ("image --help", 0, "--binary FILE"),
+        ("mutants --help", 0, "--seed"),
+        ("mutants 0", 2, "1 to 1000 mutants"),
         ("mutate-requests 5000", 0, "PROTOCOL_TESTS_MUTATIONS=5000"),
         ("package --help", 0, "--revision NUMBER"),
         ("package --revision first", 1, "needs a number"),
@@ -318,6 +321,38 @@ fn the_shipped_binary_gets_tests_of_every_tier() {
         assert!(output.lines().any(has_run), "{name}: {output}");
     }
     assert!(!output.contains("the optimized broker"), "{output}");
+}
+
+#[test]
+fn the_report_of_coverage_counts_only_the_lines_of_the_product() {
+    skip_unless_barnabas!();
+    let copy = ScriptsCopy::new();
+    let source =
+        "fn run() {}\nfn never() {}\n#[cfg(test)]\nmod tests {\n    fn a() {}\n}\nfn last() {}\n";
+    copy.write_executable("src/a/Cargo.toml", "");
+    copy.write_executable("src/a/lib.rs", source);
+    copy.write_executable("src/a/lib_test.rs", source);
+    let counts = "DA:1,7\nDA:2,0\nDA:5,0\nDA:7,1\nend_of_record\n";
+    let lcov = format!("SF:/copy/src/a/lib.rs\n{counts}SF:/copy/src/a/lib_test.rs\n{counts}");
+    copy.write_executable("lines.lcov", &lcov);
+    let report = format!(
+        "coverage-report {}/lines.lcov",
+        copy.directory.path().display()
+    );
+
+    let shares = copy.run(&report).expect_success().text();
+    assert!(
+        shares.starts_with(" 66.7 %       2 of       3 lines  src/a\n"),
+        "{shares}"
+    );
+    let never_run = copy.run(&format!("{report} --never-run src/a"));
+    assert_eq!(never_run.text(), "src/a/lib.rs:2: fn never() {}\n");
+    assert!(
+        !copy
+            .run(&format!("{report} src/misspelled"))
+            .status
+            .success()
+    );
 }
 
 #[test]
