@@ -249,4 +249,59 @@ mod tests {
         }
         assert_eq!(delete(&mut cluster, vec![ann]), Ok(vec![MAX_RECORDS]));
     }
+
+    #[test]
+    fn a_response_lists_at_most_its_limit_of_bytes() {
+        const FILTERS: usize = 2048;
+        let mut cluster = new_cluster();
+        let mut large = acl("ann", "t");
+        large.host = "10.0.0.1".into();
+        let name_bytes = LISTED_BYTES_MAX / FILTERS - large.principal.len() - large.host.len();
+        for (excess, is_deleted) in [(0, true), (1, false)] {
+            large.resource_name = "t".repeat(name_bytes + excess);
+            let acls = vec![large.clone()];
+            cluster.send(CreateAcls { acls }).unwrap();
+            let deleted = delete(&mut cluster, vec![filter(None, None); FILTERS]);
+            assert_eq!(deleted.is_ok(), is_deleted);
+        }
+        assert_eq!(delete(&mut cluster, vec![filter(None, None)]), Ok(vec![1]));
+    }
+
+    #[test]
+    fn an_acl_with_an_unknown_code_is_refused() {
+        let mut cluster = new_cluster();
+        let mut acls = vec![acl("ann", "t"); 4];
+        acls[0].resource_type = ResourceType(99);
+        acls[1].pattern_type = PatternType::MATCH;
+        acls[2].operation = OperationCode(99);
+        acls[3].permission = Permission(99);
+        let messages = [
+            "Invalid resourceType UNKNOWN",
+            "Invalid patternType MATCH",
+            "Invalid operation UNKNOWN",
+            "Invalid permissionType UNKNOWN",
+        ];
+        let results = cluster.send(CreateAcls { acls }).unwrap();
+        assert_eq!(results, messages.map(|it| Err(invalid(it.into()))));
+        assert_eq!(delete(&mut cluster, vec![filter(None, None)]), Ok(vec![0]));
+    }
+
+    #[test]
+    fn a_filter_with_an_unknown_code_deletes_nothing() {
+        let mut cluster = new_cluster();
+        let acls = vec![acl("ann", "t"), acl("bob", "t")];
+        cluster.send(CreateAcls { acls }).unwrap();
+        let mut filters = vec![filter(None, None); 4];
+        filters[0].resource_type = ResourceType(99);
+        filters[1].pattern_type = PatternType(99);
+        filters[2].operation = OperationCode(99);
+        filters[3].permission = Permission(99);
+        filters.push(filter(Some("bob"), None));
+        let results = cluster.send(DeleteAcls { filters }).unwrap();
+        let unknown = |part| Err(invalid(format!("Unknown {part}Filter.")));
+        let refusals = ["pattern", "pattern", "entry", "entry"].map(unknown);
+        assert_eq!(results[..4], refusals);
+        assert_eq!(results[4], Ok(vec![acl("bob", "t")]));
+        assert_eq!(delete(&mut cluster, vec![filter(None, None)]), Ok(vec![1]));
+    }
 }

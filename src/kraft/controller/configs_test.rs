@@ -3,14 +3,17 @@
 use barnabas_base::{NodeId, ProducerId};
 use barnabas_config::share::DEAD_LETTER_TOPIC;
 use barnabas_metadata::image::configs::{Resource, ResourceType};
+use barnabas_metadata::record::ProducerIdsRecord;
 use barnabas_protocol::error::ErrorCode::{
-    InvalidConfig, InvalidUpdateVersion, StaleBrokerEpoch, UnknownTopicOrPartition,
+    BrokerIdNotRegistered, InvalidConfig, InvalidRequest, InvalidUpdateVersion, StaleBrokerEpoch,
+    UnknownServerError, UnknownTopicOrPartition,
 };
 use barnabas_protocol::error::Refusal;
 
+use super::configs::{DUPLICATE_CONFIG, DUPLICATE_RESOURCE};
 use super::requests::{
-    AllocateProducerIds, AlterConfigs, ConfigChange, ConfigOp, FeatureUpdate, ProducerIdBlock,
-    UpdateFeatures, UpgradeType,
+    AllocateProducerIds, AlterConfigs, ConfigChange, ConfigOp, FeatureUpdate,
+    IncrementalAlterConfigs, ProducerIdBlock, UpdateFeatures, UpgradeType,
 };
 use super::testkit::{
     TestCluster, assert_refused, cluster_with_brokers, cluster_with_settings, config, new_topic,
@@ -35,6 +38,81 @@ fn each_producer_id_block_is_allocated_only_once() {
         ..request
     };
     assert_eq!(cluster.send(stale).unwrap_err().code, StaleBrokerEpoch);
+    cluster.check_reload();
+}
+
+#[test]
+fn producer_ids_never_wrap_around() {
+    let (mut cluster, [one]) = cluster_with_brokers([1]);
+    let last_block = ProducerId(i64::MAX - 1000);
+    let used = ProducerIdsRecord {
+        broker_id: one.id,
+        broker_epoch: one.epoch,
+        next_producer_id: last_block,
+    };
+    cluster.story.appends(vec![used.into()]);
+    let request = AllocateProducerIds {
+        broker_id: one.id,
+        broker_epoch: one.epoch,
+    };
+    assert_eq!(cluster.send(request.clone()).unwrap().first, last_block);
+    assert_eq!(cluster.send(request).unwrap_err().code, UnknownServerError);
+}
+
+#[test]
+fn a_resource_with_ambiguous_changes_fails_alone() {
+    let (mut cluster, [_]) = cluster_with_brokers([1]);
+    let group = |name| Resource::new(ResourceType::Group, name);
+    let set = |name: &str, value: Option<&str>| ConfigChange {
+        name: name.to_owned(),
+        op: ConfigOp::Set,
+        value: value.map(str::to_owned),
+    };
+    let retention = set("retention.ms", Some("1"));
+    let policy = set("cleanup.policy", Some("delete"));
+    let repeated = vec![retention.clone(), policy.clone(), retention.clone()];
+    let request = IncrementalAlterConfigs {
+        resources: vec![
+            (group("twice"), vec![retention.clone()]),
+            (group("repeated"), repeated),
+            (group("null"), vec![set("retention.ms", None)]),
+            (group("twice"), vec![policy.clone()]),
+            (group("valid"), vec![retention, policy]),
+        ],
+        validate_only: false,
+        is_forwarded: true,
+    };
+    let invalid = |message: &'static str| Err(Refusal::new(InvalidRequest, message));
+    let null = "Null value not supported for : retention.ms";
+    let expected = [
+        (group("twice"), invalid(DUPLICATE_RESOURCE)),
+        (group("repeated"), invalid(DUPLICATE_CONFIG)),
+        (group("null"), invalid(null)),
+        (group("valid"), Ok(())),
+    ];
+    assert_eq!(cluster.send(request).unwrap(), expected);
+    assert_eq!(cluster.story.take_records().len(), 2);
+
+    let request = AlterConfigs {
+        resources: vec![(group("valid"), vec![("retention.ms".to_owned(), None)])],
+        validate_only: false,
+        is_forwarded: true,
+    };
+    assert_eq!(cluster.send(request).unwrap()[0].1, invalid(null));
+    assert_eq!(cluster.story.take_records(), []);
+}
+
+#[test]
+fn a_value_must_fit_into_a_record_and_its_broker_must_be_registered() {
+    let (mut cluster, [_]) = cluster_with_brokers([1]);
+    let mut set = |broker: &str, bytes| {
+        let broker = Resource::new(ResourceType::Broker, broker);
+        let result = cluster.set_config(broker, "retention.ms", Some(&"1".repeat(bytes)));
+        result.map_err(|it| it.code)
+    };
+    assert_eq!(set("1", 32_767), Ok(()));
+    assert_eq!(set("1", 32_768), Err(InvalidConfig));
+    assert_eq!(set("2", 1), Err(BrokerIdNotRegistered));
     cluster.check_reload();
 }
 

@@ -1,7 +1,8 @@
 //! Tests of feature levels, and of clusters with an older metadata.version.
 
 use barnabas_base::{DirectoryId, NodeId};
-use barnabas_metadata::image::features::KRAFT_VERSION;
+use barnabas_metadata::image::configs::{Resource, ResourceType};
+use barnabas_metadata::image::features::{ELIGIBLE_LEADER_REPLICAS_VERSION, KRAFT_VERSION};
 use barnabas_metadata::record::Record;
 use barnabas_metadata::version::METADATA_VERSION;
 use barnabas_protocol::error::ErrorCode;
@@ -12,7 +13,8 @@ use super::requests::{
     UpgradeType,
 };
 use super::testkit::{
-    TestCluster, cluster_at_metadata_version, directory_id, new_cluster, new_topic, uuid,
+    TestCluster, cluster_at_metadata_version, cluster_with_brokers, config, directory_id,
+    new_cluster, new_topic, node_ids, topic_on_brokers, uuid,
 };
 
 use UpgradeType::{SafeDowngrade, Upgrade};
@@ -229,5 +231,61 @@ fn an_unregistered_controller_no_longer_limits_upgrades() {
     let codes = [101, 101].map(|id| unregister(&mut cluster, id));
     assert_eq!(codes, [None, Some(ErrorCode::ControllerIdNotRegistered)]);
     assert_eq!(updates(&mut cluster, Upgrade, &streams), Ok(()));
+    cluster.check_reload();
+}
+
+#[test]
+fn a_voter_that_has_not_registered_prevents_an_upgrade() {
+    let mut cluster = new_cluster();
+    let upgrade = |other_voters| UpdateFeatures {
+        updates: vec![FeatureUpdate {
+            name: "share.version".to_owned(),
+            level: 2,
+            kind: Upgrade,
+        }],
+        validate_only: false,
+        other_voters,
+        has_identified_voters: true,
+    };
+    let refusal = cluster.send(upgrade(node_ids([101]))).unwrap_err();
+    let why = "controller 101 has not registered, and may not support this feature";
+    assert!(refusal.message_or_default().ends_with(why), "{refusal:?}");
+    let voter = RegisterController {
+        controller_id: NodeId(101),
+        incarnation_id: uuid(7),
+        zk_migration_ready: false,
+        endpoints: Vec::new(),
+        features: features::supported_features(),
+    };
+    cluster.send(voter).unwrap();
+    assert_eq!(cluster.send(upgrade(node_ids([101]))), Ok(()));
+}
+
+const WITHOUT_ELR: [(&str, i16); 1] = [(ELIGIBLE_LEADER_REPLICAS_VERSION, 0)];
+
+#[test]
+fn eligible_leader_replicas_end_with_their_feature_and_return_with_one_minimum_for_all_brokers() {
+    let (mut cluster, [one, _]) = cluster_with_brokers([1, 2]);
+    let min_isr = "min.insync.replicas";
+    let mut topic = topic_on_brokers("t", [1, 2]);
+    topic.configs.push(config(min_isr, "2"));
+    cluster.create_topic(topic).unwrap();
+    cluster.alter_isr(one, "t", &[(1, -1)]).unwrap();
+    assert_eq!(cluster.partition("t", 0).elr, node_ids([2]));
+    updates(&mut cluster, SafeDowngrade, &WITHOUT_ELR).unwrap();
+    assert_eq!(cluster.partition("t", 0).elr, []);
+    assert_eq!(cluster.partition("t", 0).isr, node_ids([1]));
+
+    let broker = Resource::new(ResourceType::Broker, "1");
+    let all = Resource::all_brokers();
+    cluster
+        .set_config(broker.clone(), min_isr, Some("2"))
+        .unwrap();
+    cluster.set_config(all.clone(), min_isr, None).unwrap();
+    let with_elr = [(ELIGIBLE_LEADER_REPLICAS_VERSION, 1)];
+    updates(&mut cluster, Upgrade, &with_elr).unwrap();
+    let configs = &cluster.story.machine.image().configs;
+    let values = [broker, all, Resource::topic("t")].map(|it| configs.option_value(&it, min_isr));
+    assert_eq!(values, [None, Some("1"), Some("2")]);
     cluster.check_reload();
 }

@@ -38,6 +38,8 @@
 
 mod acls;
 pub mod audit;
+#[cfg(test)]
+mod audit_test;
 mod brokers;
 #[cfg(test)]
 mod brokers_test;
@@ -65,6 +67,8 @@ mod mirrors;
 #[cfg(test)]
 mod mirrors_test;
 mod own_topics;
+#[cfg(test)]
+mod own_topics_test;
 mod partition_change;
 mod partitions;
 #[cfg(test)]

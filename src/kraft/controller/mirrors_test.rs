@@ -1,36 +1,32 @@
 //! Tests of the links of mirrored topics.
 
-use barnabas_base::{LeaderEpoch, NodeId, TopicId, Uuid};
+use barnabas_base::{LeaderEpoch, TopicId, Uuid};
 use barnabas_metadata::announcements::MIRRORS;
-use barnabas_metadata::record::FeatureRange;
+use barnabas_metadata::image::configs::Resource;
+use barnabas_metadata::names::GROUP_METADATA_TOPIC;
 use barnabas_protocol::error::ErrorCode::{self, InvalidRequest, UnsupportedVersion};
 use barnabas_protocol::mirror::LinkAction::{self, Begin, Promote, Resume, Return, Stop};
 use barnabas_protocol::mirror::{LinkChange, Source};
 
+use super::configs::config_record;
 use super::requests::AlterMirrors;
-use super::testkit::{BrokerProcess, TestCluster, new_cluster, new_topic};
+use super::testkit::{TestCluster, assert_refused, new_cluster, new_topic};
 
 /// A cluster with the topic `t` on one broker.
 fn cluster(serves_mirrors: bool) -> TestCluster {
     let mut cluster = new_cluster();
-    let mut registration = cluster.registration(1, -1);
-    registration
-        .features
-        .extend(serves_mirrors.then(|| FeatureRange {
-            name: MIRRORS.to_owned(),
-            min_supported_version: 0,
-            max_supported_version: 1,
-        }));
-    let epoch = cluster.send(registration).unwrap();
-    let id = NodeId(1);
-    cluster.send_heartbeat(BrokerProcess { id, epoch });
+    if serves_mirrors {
+        cluster.start_broker_serving(1, MIRRORS);
+    } else {
+        cluster.start_broker(1, -1);
+    }
     cluster.create_topic(new_topic("t", 2, 1)).unwrap();
     cluster
 }
 
 impl TestCluster {
-    fn change_link(&mut self, action: LinkAction, generation: i32) -> Result<(), ErrorCode> {
-        let change = LinkChange {
+    fn link_change(&self, action: LinkAction, generation: i32) -> LinkChange {
+        LinkChange {
             topic: self.story.machine.image().topics.topic_id("t").unwrap(),
             action,
             source: Source {
@@ -39,7 +35,11 @@ impl TestCluster {
             },
             generation,
             forks: vec![5, 7],
-        };
+        }
+    }
+
+    fn change_link(&mut self, action: LinkAction, generation: i32) -> Result<(), ErrorCode> {
+        let change = self.link_change(action, generation);
         let mut results = self.send(AlterMirrors(vec![change])).unwrap();
         results.remove(0).map_err(|it| it.code)
     }
@@ -102,4 +102,63 @@ fn a_broker_of_another_release_can_join_only_after_the_promotion() {
     }
     cluster.change_link(Promote, 1).unwrap();
     assert!(cluster.send(cluster.registration(2, -1)).is_ok());
+}
+
+/// Asserts that a change is refused with this message, and that nothing is written.
+fn assert_invalid(cluster: &mut TestCluster, change: LinkChange, message: &str) {
+    cluster.story.take_records();
+    let mut results = cluster.send(AlterMirrors(vec![change])).unwrap();
+    assert_refused(results.remove(0), InvalidRequest, message);
+    assert_eq!(cluster.story.take_records(), []);
+}
+
+#[test]
+fn a_return_needs_a_fork_for_each_partition() {
+    let mut cluster = cluster(true);
+    let change = cluster.link_change(Return, 2);
+    let with_forks = |forks| LinkChange {
+        forks,
+        ..change.clone()
+    };
+    for forks in [vec![5], vec![5, 7, 9], vec![5, -1]] {
+        let message = "each partition needs the offset of its fork";
+        assert_invalid(&mut cluster, with_forks(forks), message);
+    }
+    let results = cluster.send(AlterMirrors(vec![with_forks(vec![0, 0])]));
+    assert_eq!(results.unwrap(), [Ok(())]);
+}
+
+#[test]
+fn a_topic_that_the_brokers_write_to_cannot_be_mirrored() {
+    let mut cluster = cluster(true);
+    let offsets = cluster.create_topic(new_topic(GROUP_METADATA_TOPIC, 1, 1));
+    let mut change = cluster.link_change(Begin, 1);
+    change.topic = offsets.unwrap().topic_id;
+    assert_invalid(&mut cluster, change, "the topic belongs to the brokers");
+
+    // These two options mark a topic that is being restored.
+    for (name, value) in [("max.message.bytes", 0), ("retention.ms", i64::MAX - 1)] {
+        let option = config_record(&Resource::topic("t"), name, Some(value.to_string()));
+        cluster.story.appends(vec![option.into()]);
+    }
+    let change = cluster.link_change(Begin, 1);
+    let message = "the topic is being restored from the backup";
+    assert_invalid(&mut cluster, change, message);
+}
+
+#[test]
+fn a_request_changes_a_link_once_and_limits_the_id_of_its_source() {
+    let mut cluster = cluster(true);
+    let mut change = cluster.link_change(Begin, 1);
+    change.source.cluster_id = "c".repeat(256);
+    let message = "the id of the source's cluster is too long";
+    assert_invalid(&mut cluster, change.clone(), message);
+
+    change.source.cluster_id.pop();
+    let mut results = cluster.send(AlterMirrors(vec![change; 2])).unwrap();
+    let message = "the request names the topic twice";
+    assert_refused(results.remove(1), InvalidRequest, message);
+    assert_eq!(results, [Ok(())]);
+    assert_eq!(cluster.partition("t", 0).partition_epoch.0, 1);
+    cluster.check_reload();
 }

@@ -2,13 +2,17 @@
 
 use barnabas_base::{LeaderEpoch, NodeId, PartitionEpoch};
 use barnabas_metadata::image::topics::LeaderRecovery;
+use barnabas_metadata::version::MetadataVersion;
 use barnabas_protocol::error::ErrorCode::{
-    ElectionNotNeeded, IneligibleReplica, InvalidRequest, NewLeaderElected,
-    NoReassignmentInProgress, NotController, PreferredLeaderNotAvailable,
+    ElectionNotNeeded, IneligibleReplica, InvalidReplicaAssignment, InvalidRequest,
+    NewLeaderElected, NoReassignmentInProgress, NotController, PreferredLeaderNotAvailable,
 };
 
 use super::requests::{AlterPartition, ElectLeaders, Election, NewIsr};
-use super::testkit::{TestCluster, cluster_with_brokers, config, node_ids, secs, topic_on_brokers};
+use super::testkit::{
+    TestCluster, assert_refused, cluster_at_metadata_version, cluster_with_brokers, config,
+    node_ids, secs, topic_on_brokers,
+};
 
 #[test]
 fn a_leader_shrinks_and_grows_its_isr() {
@@ -186,4 +190,58 @@ fn a_reassignment_first_adds_replicas_and_then_removes_the_old_ones() {
     );
     assert!(!partition.is_reassigning());
     cluster.check_reload();
+}
+
+#[test]
+fn an_unchanged_isr_is_confirmed_without_a_record() {
+    let (mut cluster, [one, _]) = cluster_with_brokers([1, 2]);
+    cluster.create_topic(topic_on_brokers("t", [1, 2])).unwrap();
+    cluster.story.take_records();
+    let state = cluster.alter_isr(one, "t", &[(1, -1), (2, -1)]).unwrap();
+    assert_eq!(state.isr, node_ids([1, 2]));
+    assert_eq!(state.partition_epoch, PartitionEpoch(0));
+    assert_eq!(cluster.story.take_records(), []);
+}
+
+#[test]
+fn a_smaller_isr_raises_the_leader_epoch_only_for_brokers_before_kafka_3_6() {
+    let steady = MetadataVersion::STEADY_LEADER_EPOCH.0;
+    for (metadata_version, epoch) in [(steady - 1, 1), (steady, 0)] {
+        let mut cluster = cluster_at_metadata_version(metadata_version);
+        let [one, _] = [1, 2].map(|id| cluster.start_broker(id, -1));
+        cluster.create_topic(topic_on_brokers("t", [1, 2])).unwrap();
+        let shrunk = cluster.alter_isr(one, "t", &[(1, -1)]).unwrap();
+        assert_eq!(shrunk.leader_epoch, LeaderEpoch(epoch));
+        let grown = cluster.alter_isr(one, "t", &[(1, -1), (2, -1)]).unwrap();
+        assert_eq!(grown.leader_epoch, LeaderEpoch(epoch));
+    }
+}
+
+/// A partition that is being moved from broker 1 to the brokers 2 and 3. Broker 1 has restarted, and
+/// only broker 2 is in sync.
+fn cluster_with_only_a_new_replica_in_sync(configs: &[(&str, &str)]) -> TestCluster {
+    let (mut cluster, [one, two, _]) = cluster_with_brokers([1, 2, 3]);
+    let mut topic = topic_on_brokers("t", [1]);
+    topic.configs = Vec::from_iter(configs.iter().map(|(name, value)| config(name, value)));
+    cluster.create_topic(topic).unwrap();
+    cluster.reassign("t", Some(node_ids([2, 3]))).unwrap();
+    cluster.alter_isr(one, "t", &[(1, -1), (2, -1)]).unwrap();
+    cluster.shut_down(one);
+    cluster.start_broker(1, one.epoch);
+    assert_eq!(cluster.partition("t", 0).isr, [two.id]);
+    cluster
+}
+
+#[test]
+fn a_reassignment_cannot_be_cancelled_while_only_new_replicas_are_in_sync() {
+    let mut cluster = cluster_with_only_a_new_replica_in_sync(&[]);
+    let before = cluster.partition("t", 0);
+    let message = "Unable to revert partition assignment for t:0 because it would require an \
+                   unclean leader election.";
+    assert_refused(
+        cluster.reassign("t", None),
+        InvalidReplicaAssignment,
+        message,
+    );
+    assert_eq!(cluster.partition("t", 0), before);
 }

@@ -13,7 +13,7 @@ use barnabas_metadata::bootstrap;
 use barnabas_metadata::image::MetadataImage;
 use barnabas_metadata::image::configs::{DynamicOptions, Resource, ResourceType};
 use barnabas_metadata::image::topics::Partition;
-use barnabas_metadata::record::{Endpoint, Record};
+use barnabas_metadata::record::{Endpoint, FeatureRange, Record};
 use barnabas_metadata::testkit::image_from_records;
 use barnabas_metadata::version::METADATA_VERSION;
 use barnabas_protocol::error::{ErrorCode, Refusal};
@@ -44,7 +44,7 @@ impl ConfigRules for TestConfigRules {
         let known = |name: &str| {
             matches!(
                 name,
-                "cleanup.policy" | "min.insync.replicas" | "retention.ms"
+                "cleanup.policy" | "flush.messages" | "min.insync.replicas" | "retention.ms"
             ) || name == "unclean.leader.election.enable"
                 || name == barnabas_config::share::DEAD_LETTER_TOPIC
                 || name == barnabas_config::cordoned::CORDONED_LOG_DIRS
@@ -220,6 +220,19 @@ impl TestCluster {
         let process = BrokerProcess { id, epoch };
         assert!(!self.send_heartbeat(process).is_fenced);
         process
+    }
+
+    /// Starts a broker that announces a service, such as the schema registry.
+    pub(super) fn start_broker_serving(&mut self, broker: i32, service: &str) {
+        let mut request = self.registration(broker, -1);
+        request.features.push(FeatureRange {
+            name: service.to_owned(),
+            min_supported_version: 0,
+            max_supported_version: 1,
+        });
+        let epoch = self.send(request).unwrap();
+        let id = NodeId(broker);
+        self.send_heartbeat(BrokerProcess { id, epoch });
     }
 
     pub(super) fn heartbeat(&self, broker: BrokerProcess) -> Heartbeat {

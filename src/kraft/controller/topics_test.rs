@@ -264,3 +264,56 @@ fn partitions_can_be_added_to_a_topic() {
     assert_eq!(cluster.partition("t", 3).leader, NodeId(1));
     cluster.check_reload();
 }
+
+#[test]
+fn a_manual_assignment_needs_an_active_broker_and_one_replication_factor() {
+    let (mut cluster, [_, two]) = cluster_with_brokers([1, 2]);
+    cluster.shut_down(two);
+    let message = "All brokers specified in the manual partition assignment for partition 0 are \
+                   fenced or in controlled shutdown.";
+    let created = cluster.create_topic(topic_on_brokers("t", [2]));
+    assert_refused(created, InvalidReplicaAssignment, message);
+
+    let mut topic = topic_on_brokers("t", [2, 1]);
+    topic.assignments.push(ReplicaAssignment {
+        partition: 1,
+        replicas: node_ids([1]),
+    });
+    let message = "The manual partition assignment includes a partition with 1 replica(s), but \
+                   this is not consistent with previous partitions, which have 2 replica(s).";
+    assert_refused(
+        cluster.create_topic(topic),
+        InvalidReplicaAssignment,
+        message,
+    );
+
+    cluster.create_topic(topic_on_brokers("t", [2, 1])).unwrap();
+    assert_eq!(cluster.partition("t", 0).isr, node_ids([1]));
+    assert_eq!(cluster.partition("t", 0).leader, NodeId(1));
+}
+
+#[test]
+fn a_topic_that_a_request_names_twice_gets_no_partitions() {
+    let (mut cluster, [_]) = cluster_with_brokers([1]);
+    for name in ["t", "u"] {
+        cluster.create_topic(new_topic(name, 1, 1)).unwrap();
+    }
+    cluster.story.take_records();
+    let growth = |name: &str| NewPartitions {
+        name: name.to_owned(),
+        count: 2,
+        assignments: None,
+    };
+    let request = CreatePartitions {
+        topics: ["t", "u", "t"].map(growth).to_vec(),
+        validate_only: false,
+        quota: Default::default(),
+    };
+    let results = cluster.send(request).unwrap();
+    let duplicate = Err(Refusal::new(InvalidRequest, "Duplicate topic name."));
+    assert_eq!(
+        results,
+        [("t".to_owned(), duplicate), ("u".to_owned(), Ok(()))]
+    );
+    assert_eq!(cluster.story.take_records().len(), 1);
+}
