@@ -245,3 +245,34 @@ fn a_reassignment_cannot_be_cancelled_while_only_new_replicas_are_in_sync() {
     );
     assert_eq!(cluster.partition("t", 0), before);
 }
+
+/// Followers, coordinators and the backup rely on this mark to deal with the lost records.
+#[test]
+fn a_cancellation_that_loses_records_counts_as_an_unclean_election() {
+    let unclean = ("unclean.leader.election.enable", "true");
+    let mut cluster = cluster_with_only_a_new_replica_in_sync(&[unclean]);
+    cluster.reassign("t", None).unwrap();
+    let partition = cluster.partition("t", 0);
+    assert_eq!(partition.replicas, node_ids([1]));
+    assert_eq!(partition.leader, NodeId(1));
+    let elections = partition.unclean_elections.iter();
+    let epochs = Vec::from_iter(elections.map(|it| it.leader_epoch));
+    assert_eq!(epochs, [partition.leader_epoch]);
+    assert_eq!(partition.recovery, LeaderRecovery::Recovering);
+    cluster.check_reload();
+}
+
+#[test]
+fn a_cancellation_that_elects_an_eligible_leader_replica_loses_nothing() {
+    let configs = [
+        ("unclean.leader.election.enable", "true"),
+        ("min.insync.replicas", "2"),
+    ];
+    let mut cluster = cluster_with_only_a_new_replica_in_sync(&configs);
+    assert_eq!(cluster.partition("t", 0).elr, node_ids([1]));
+    cluster.reassign("t", None).unwrap();
+    let partition = cluster.partition("t", 0);
+    assert_eq!(partition.leader, NodeId(1));
+    assert!(partition.unclean_elections.is_empty());
+    assert_eq!(partition.recovery, LeaderRecovery::Recovered);
+}

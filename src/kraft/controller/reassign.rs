@@ -2,7 +2,7 @@
 //! remaining replicas are in sync (ReplicationControlManager.alterPartitionReassignments, KIP-455).
 
 use barnabas_base::NodeId;
-use barnabas_metadata::image::topics::{Partition, Topic};
+use barnabas_metadata::image::topics::{LeaderRecovery, Partition, Topic};
 use barnabas_metadata::record::{PartitionChangeRecord, Record};
 use barnabas_protocol::error::{ErrorCode, Refusal};
 
@@ -94,6 +94,7 @@ impl ControllerState {
         let stays = |id: &NodeId| !partition.adding.contains(id);
         let replicas: Vec<_> = partition.replicas.iter().copied().filter(stays).collect();
         let mut isr: Vec<_> = partition.isr.iter().copied().filter(stays).collect();
+        let mut loses_records = false;
         if isr.is_empty() {
             let name = &topic.name;
             let refuse =
@@ -111,14 +112,22 @@ impl ControllerState {
                 )));
             }
             isr.push(*first);
+            loses_records = !partition.elr.contains(first);
         }
-        let change = self.build_partition_change(topic, index, partition, |change| {
+        let mut change = self.build_partition_change(topic, index, partition, |change| {
             change.election = self.election_for_topic(&topic.name);
             change.isr = isr;
             change.replicas = replicas;
             change.removing = Vec::new();
             change.adding = Vec::new();
         });
+
+        // The builder takes the election of any member of the new ISR for a clean one. The mark is
+        // set even if that member cannot lead yet, because its later election looks clean too.
+        if loses_records && let Some(change) = &mut change {
+            change.leader_recovery_state = LeaderRecovery::Recovering.code();
+            change.unclean_election_timestamp = self.wall_ms;
+        }
         Ok(change)
     }
 }
