@@ -289,3 +289,22 @@ fn eligible_leader_replicas_end_with_their_feature_and_return_with_one_minimum_f
     assert_eq!(values, [None, Some("1"), Some("2")]);
     cluster.check_reload();
 }
+
+#[test]
+fn a_partition_without_a_leader_outlasts_the_end_of_eligible_leader_replicas() {
+    for has_crashed in [false, true] {
+        let (mut cluster, [one, two, _]) = cluster_with_brokers([1, 2, 3]);
+        cluster.create_topic(topic_on_brokers("t", [1, 2])).unwrap();
+        cluster.shut_down(one);
+        cluster.shut_down(two);
+        assert_eq!(cluster.partition("t", 0).isr, []);
+        updates(&mut cluster, SafeDowngrade, &WITHOUT_ELR).unwrap();
+
+        // Broker 1 lacks the records that broker 2 has committed alone.
+        cluster.start_broker(1, one.epoch);
+        assert!(!cluster.partition("t", 0).has_leader());
+        cluster.start_broker(2, if has_crashed { -1 } else { two.epoch });
+        assert_eq!(cluster.partition("t", 0).leader, two.id, "{has_crashed}");
+        cluster.check_reload();
+    }
+}
