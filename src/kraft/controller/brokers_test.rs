@@ -333,3 +333,21 @@ fn a_replica_can_lead_after_its_new_log_directory_is_reported() {
     assert_eq!(partition.isr, node_ids([1]));
     cluster.check_reload();
 }
+
+#[test]
+fn a_broker_names_each_directory_once_and_assigns_only_its_own_replicas() {
+    let (mut cluster, [_, two]) = cluster_with_brokers([1, 2]);
+    let mut registration = cluster.registration(3, -1);
+    registration.directories.push(directory_id(3));
+    let message = "Duplicate directory ID in request";
+    assert_refused(cluster.send(registration), InvalidRegistration, message);
+
+    let created = cluster.create_topic(topic_on_brokers("t", [1])).unwrap();
+    let request = AssignReplicas {
+        broker_id: two.id,
+        broker_epoch: two.epoch,
+        directories: vec![(directory_id(2), vec![(created.topic_id, vec![0])])],
+    };
+    let reply = cluster.send(request).unwrap();
+    assert_eq!(reply[0].1[0].1, [(0, ErrorCode::NotLeaderOrFollower)]);
+}
