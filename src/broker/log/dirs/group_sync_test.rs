@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use crate::config::LogConfig;
 use crate::dirs::{LoadOptions, LogDirs, LogHandle};
+use crate::fault::Fault;
 use crate::testkit::*;
 use barnabas_base::{LeaderEpoch, TopicId, TopicPartition, Uuid};
 use barnabas_os::disk::Disk;
@@ -136,6 +137,18 @@ fn after_a_failed_sync_of_the_file_system_no_later_one_counts() {
     assert!(!prepared(&logs).contains(&true));
     assert!(!dirs.has_offline(), "the error may concern another process");
     sim_disk::stop_recording();
+}
+
+#[test]
+fn a_failed_log_directory_does_not_keep_its_file_system_busy() {
+    let dir = TempDir::in_memory();
+    let (dirs, logs) = create(dir.path());
+    let failed = &logs[0].dir;
+    let descriptor = Arc::downgrade(&failed.group_sync.file_system_for(LOGS).unwrap());
+    let path = dir.path().to_owned();
+    dirs.take_dir_offline(failed, Fault::Locked { path });
+    sim_disk::stop_recording();
+    assert!(descriptor.upgrade().is_none());
 }
 
 #[test]

@@ -204,3 +204,7 @@ fn load_log(
         Err(fault) => Err(fault),
     }
 }
+
+#[cfg(test)]
+#[path = "loading_test.rs"]
+mod tests;

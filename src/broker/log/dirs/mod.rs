@@ -15,6 +15,8 @@
 mod checkpoints;
 mod damaged;
 mod futures;
+#[cfg(test)]
+mod futures_test;
 mod group_sync;
 mod loading;
 pub mod log_dir;
