@@ -459,3 +459,75 @@ fn the_records_that_replace_others_are_durable_first() {
     assert_eq!(records(&log).len(), 1);
     assert_eq!(log.lock().recovery_point(), 2);
 }
+
+/// A log with two closed batches of one key, and the size of each.
+fn log_with_a_replaced_value(dir: &TempDir) -> (Mutex<Log>, u64) {
+    let log = open(dir);
+    let batch = keyed(&[("k", Some("v"))]);
+    append(&mut log.lock(), &batch);
+    append(&mut log.lock(), &batch);
+    roll(&log);
+    (log, batch.len() as u64)
+}
+
+#[test]
+fn the_throttle_counts_the_bytes_that_are_read_and_written() {
+    let dir = TempDir::in_memory();
+    let (log, size) = log_with_a_replaced_value(&dir);
+    let mut counted = Vec::new();
+    let mut throttle = |bytes| {
+        counted.push(bytes);
+        CleaningSignal::Continue
+    };
+    let stats = clean_with_callbacks(&log, None, LATER, 100, &mut throttle, &mut |_| ()).unwrap();
+    // Both passes read both batches, and the second pass writes the newer one.
+    assert_eq!(counted, [size, size, size, 2 * size]);
+    assert_eq!(
+        (stats.map_bytes_read, stats.map_records_read),
+        (2 * size, 2)
+    );
+    assert_eq!((stats.bytes_read, stats.records_read), (2 * size, 2));
+    assert_eq!((stats.bytes_written, stats.records_written), (size, 1));
+}
+
+#[test]
+fn a_compaction_stops_at_any_batch_of_either_pass() {
+    for last_step in 1..=4 {
+        let dir = TempDir::in_memory();
+        let (log, _) = log_with_a_replaced_value(&dir);
+        let mut steps = 0;
+        let mut throttle = |_| {
+            steps += 1;
+            if steps == last_step {
+                CleaningSignal::Stop
+            } else {
+                CleaningSignal::Continue
+            }
+        };
+        let stopped = clean_with_callbacks(&log, None, LATER, 100, &mut throttle, &mut |_| ());
+        assert!(matches!(stopped, Err(CleaningError::Aborted)));
+        assert_eq!(steps, last_step);
+        assert_eq!(offsets(&log), [0, 1]);
+    }
+}
+
+#[test]
+fn a_segment_that_has_become_the_active_one_is_not_replaced() {
+    let dir = TempDir::in_memory();
+    let (log, _) = log_with_a_replaced_value(&dir);
+    let mut steps = 0;
+    let mut throttle = |_| {
+        steps += 1;
+        if steps == 4 {
+            let mut log = log.lock();
+            log.truncate_to(1, NOW).unwrap().remove().unwrap();
+            append(&mut log, &keyed(&[("other", Some("new"))]));
+        }
+        CleaningSignal::Continue
+    };
+    let stopped = clean_with_callbacks(&log, None, LATER, 100, &mut throttle, &mut |_| ());
+    assert!(matches!(stopped, Err(CleaningError::Aborted)));
+    let expected = [stored(0, "k", Some("v")), stored(1, "other", Some("new"))];
+    assert_eq!(borrowed(&records(&log)), expected);
+    reloads(&dir, log);
+}
