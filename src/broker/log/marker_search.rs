@@ -41,3 +41,26 @@ impl LogReader {
         })
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use crate::testkit::*;
+    use barnabas_os::testkit::TempDir;
+
+    #[test]
+    fn a_marker_is_found_only_by_its_producer_its_epoch_and_its_time() {
+        let dir = TempDir::in_memory();
+        let mut log = open_crashed(dir.path(), small_segments());
+        // The record has the timestamp 1000, and the marker 2000. Each has a segment of its own.
+        append(&mut log, &producer_batch(7).transactional().records(1));
+        log.roll(1, NOW).unwrap();
+        append_marker(&mut log, 7, true);
+        log.roll(2, NOW).unwrap();
+        let has_marker = |producer, at_ms| log.reader().has_marker(producer, at_ms).unwrap();
+        assert!(has_marker((7, 0), 2000));
+        assert!(!has_marker((8, 0), 2000));
+        assert!(!has_marker((7, 1), 2000));
+        assert!(!has_marker((7, 0), 1000));
+        assert!(!has_marker((7, 0), NOW));
+    }
+}

@@ -432,3 +432,40 @@ fn the_abort_of_an_orphan_spares_records_that_were_written_after_its_inquiry() {
     commit(&mut producers, batch().sequence(0).at_offset(3));
     assert!(!may_abort(&producers, 4));
 }
+
+#[test]
+fn a_marker_for_one_transaction_does_not_end_the_next() {
+    let mut producers = Producers::default();
+    producers
+        .append(transactional(batch().at_offset(4)))
+        .unwrap();
+    let other = with_producer(2, transactional(batch().at_offset(5)));
+    producers.append(other).unwrap();
+    let check = |producers: &Producers, first_offset| {
+        let header = transactional(batch().at_offset(9));
+        let proof = TransactionVerification::EndsTransactionAt(first_offset);
+        producers.check_marker(&header, marker(false), proof)
+    };
+    assert_eq!(check(&producers, 4), Ok(()));
+    assert_eq!(check(&producers, 5), Err(ProducerFault::StaleEpoch));
+    commit(&mut producers, batch().at_offset(6));
+    let next = transactional(batch().sequence(1).at_offset(7));
+    producers.append(next).unwrap();
+    assert_eq!(check(&producers, 4), Err(ProducerFault::StaleEpoch));
+    assert_eq!(check(&producers, 7), Ok(()));
+}
+
+#[test]
+fn a_verification_expires_if_its_batch_never_arrives() {
+    let mut producers = Producers::default();
+    let write = TransactionalWrite {
+        producer_id: 1,
+        producer_epoch: 0,
+        base_sequence: 0,
+    };
+    let guard = producers.begin_verification(write, false, 1000);
+    producers.remove_silent_since(999);
+    assert!(producers.is_verified(1, guard));
+    producers.remove_silent_since(1000);
+    assert!(!producers.is_verified(1, guard));
+}

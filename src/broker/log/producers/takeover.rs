@@ -60,6 +60,7 @@ impl Takeover {
 
 #[cfg(test)]
 mod tests {
+    use super::*;
     use crate::config::LogConfig;
     use crate::testkit::{client_append, open_crashed, producer_batch};
     use barnabas_os::testkit::TempDir;
@@ -68,6 +69,7 @@ mod tests {
     fn a_new_leader_takes_an_unknown_producer_at_its_first_or_a_repeated_batch() {
         for (age_ms, sequences, expected) in [
             (0, [1, 0, 1], [false, true, true]),
+            (0, [0, 1, 2], [true; 3]),
             (0, [8, 9, 8], [false, false, true]),
             (61_000, [8, 9, 10], [true; 3]),
         ] {
@@ -80,5 +82,26 @@ mod tests {
                 expected
             );
         }
+    }
+
+    #[test]
+    fn only_a_limited_number_of_producers_is_refused_at_a_time() {
+        let mut takeover = Takeover::at(0);
+        let mut admits = |id| {
+            let batch = producer_batch(id).sequence(5).records(1);
+            takeover.admits(&BatchHeader::parse(&batch).unwrap())
+        };
+        assert!(!(0..).take(PRODUCERS_MAX).any(&mut admits));
+        assert!(admits(1000));
+        assert!(admits(0), "the retry frees a place");
+        assert!(!admits(1001));
+    }
+
+    #[test]
+    fn a_takeover_lasts_as_long_as_a_request_even_if_the_clock_is_set_back() {
+        let takeover = Takeover::at(0);
+        let last_ms = i64::try_from(REQUEST_TIME_MAX.as_millis()).unwrap();
+        assert!(!takeover.is_over(last_ms) && !takeover.is_over(-last_ms));
+        assert!(takeover.is_over(last_ms + 1) && takeover.is_over(-last_ms - 1));
     }
 }
