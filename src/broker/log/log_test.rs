@@ -15,7 +15,7 @@ use super::validator::{self, ValidationContext};
 use crate::refusal::rejected_batch;
 use barnabas_base::LeaderEpoch;
 use barnabas_os::disk::Disk;
-use barnabas_os::sim_disk::{self, Failure};
+use barnabas_os::sim_disk::{self, Failure, Lack};
 use barnabas_os::testkit::TempDir;
 use barnabas_protocol::error::ErrorCode;
 use barnabas_protocol::records::batch::{Batch, Batches, TimestampType};
@@ -248,6 +248,15 @@ fn a_refused_batch_changes_nothing() {
     assert_eq!(refused(&mut log, &damaged), ErrorCode::CorruptMessage);
     assert_eq!(log.log_end_offset(), 2);
     assert_eq!(append(&mut log, &batch(1, 1)).first_offset, 2);
+}
+
+#[test]
+fn a_new_leader_asks_for_a_retry_of_a_batch_that_may_have_overtaken_others() {
+    let dir = TempDir::in_memory();
+    let mut log = open_crashed(dir.path(), LogConfig::default());
+    log.record_takeover(client_append(0).now_ms);
+    let later = producer_batch(7).sequence(1).records(1);
+    assert_eq!(refused(&mut log, &later), ErrorCode::NotEnoughReplicas);
 }
 
 #[test]
@@ -621,6 +630,25 @@ fn an_append_that_fails_halfway_leaves_no_trace() {
 }
 
 #[test]
+fn a_transaction_counts_as_aborted_only_once_its_marker_is_written() {
+    let dir = TempDir::in_memory();
+    let mut log = open_crashed(dir.path(), small_segments());
+    for id in [6, 7] {
+        append(&mut log, &producer_batch(id).transactional().records(1));
+    }
+    append_marker(&mut log, 6, false);
+    // The entry in the transaction index is written, and the marker is not.
+    sim_disk::start_recording();
+    sim_disk::fail_after(1, Failure::Full);
+    let failed = log.append(&marker_batch(7, false), coordinator_append(0));
+    sim_disk::stop_recording();
+    assert!(matches!(failed, Err(AppendError::Fault(_))));
+    append_marker(&mut log, 7, true);
+    let aborted = log.reader().aborted_transactions_between(0, 4).unwrap();
+    assert_eq!(Vec::from_iter(aborted.iter().map(|it| it.producer_id)), [6]);
+}
+
+#[test]
 fn a_failed_roll_hides_no_records() {
     for is_clean in [true, false] {
         let dir = TempDir::new();
@@ -838,6 +866,25 @@ fn expired_segments_are_deleted_and_the_log_stays_usable() {
     let again = open_crashed(dir.path(), config);
     assert_eq!((again.log_start_offset(), again.log_end_offset()), (8, 9));
     assert_eq!(count_files(dir.path(), ".deleted"), 0);
+}
+
+#[test]
+fn closed_segments_expire_while_no_new_segment_can_be_opened() {
+    let dir = TempDir::in_memory();
+    let mut log = open_crashed(dir.path(), small_segments());
+    for _ in 0..4 {
+        append(&mut log, &batch(1, 900));
+    }
+    // The ages of the segments are known from here on.
+    log.delete_old_segments(4, 1000).unwrap();
+    sim_disk::start_recording();
+    sim_disk::set_lack(Some(Lack::Descriptors { opens_left: 0 }));
+    let result = log.delete_old_segments(4, NOW);
+    sim_disk::stop_recording();
+    assert_eq!(result.unwrap().plan.next_check_ms, Some(NOW));
+    assert_eq!(log.log_start_offset(), 2);
+    log.delete_old_segments(4, NOW).unwrap();
+    assert_eq!((log.log_start_offset(), log.log_end_offset()), (4, 4));
 }
 
 #[test]

@@ -349,3 +349,52 @@ fn a_damaged_segment_is_not_copied() {
             .is_corruption()
     );
 }
+
+/// No checksum covers the base offset of a batch.
+#[test]
+fn a_segment_with_a_wrong_offset_is_not_copied() {
+    for (batch_index, base_offset) in [(0, 9_i64), (1, 14), (1, 16)] {
+        let dir = TempDir::in_memory();
+        let log = filled(dir.path());
+        let path = dir.path().join("00000000000000000010.log");
+        let mut bytes = fs::read(&path).unwrap();
+        let position = batch_index * batch(5, 10).len();
+        bytes[position..][..8].copy_from_slice(&base_offset.to_be_bytes());
+        fs::write(&path, bytes).unwrap();
+        let fault = log.reader().closed_segment(10, 100).unwrap_err();
+        assert!(fault.to_string().ends_with("out of order"), "{fault}");
+    }
+}
+
+#[test]
+fn a_log_on_a_full_disk_waits_at_its_start_until_it_can_continue_a_history() {
+    let source = TempDir::in_memory();
+    let mut leader = filled(source.path());
+    leader.advance_log_start_offset(12).unwrap();
+    let history = closed(&leader, 20).history;
+    let dir = TempDir::in_memory();
+    let mut log = open_crashed(dir.path(), tiered());
+    append(&mut log, &batch(3, 10));
+    sim_disk::start_recording_in(dir.path()).unwrap();
+    for (lack, expected) in [(Some(Lack::Space), [12, 12, 12]), (None, [12, 30, 30])] {
+        sim_disk::set_lack(lack);
+        let deleted = log.continue_history(&history, NOW).unwrap();
+        deleted.remove().unwrap();
+        assert_eq!(offsets(&log), expected);
+    }
+    sim_disk::stop_recording();
+    drop(log);
+    assert_eq!(offsets(&open_crashed(dir.path(), tiered())), [12, 30, 30]);
+}
+
+#[test]
+fn a_truncation_below_the_log_start_lowers_the_stored_start() {
+    let dir = TempDir::in_memory();
+    let mut log = filled(dir.path());
+    delete_below(&mut log, 20);
+    log.advance_log_start_offset(28).unwrap();
+    log.truncate_to(25, NOW).unwrap().remove().unwrap();
+    log.append(&batch(5, 10), client_append(4)).unwrap();
+    drop(log);
+    assert_eq!(offsets(&open_crashed(dir.path(), tiered())), [25, 25, 30]);
+}

@@ -7,7 +7,7 @@ use super::config::LogConfig;
 use super::log::Log;
 use super::testkit::*;
 use barnabas_base::LeaderEpoch;
-use barnabas_os::disk::Disk;
+use barnabas_os::disk::{Disk, OpenMode};
 use barnabas_os::random::TestRng;
 use barnabas_os::sim_disk::{self, Failure};
 use barnabas_os::testkit::TempDir;
@@ -189,4 +189,19 @@ fn a_copy_of_a_compacted_log_has_no_gap_between_its_segments() {
     drop(follower);
     let log = open_crashed(dirs[1].path(), small_segments()).reader();
     assert_eq!(Vec::from_iter(read_batches(&log).into_keys()), [0, 2, 4]);
+}
+
+#[test]
+fn a_record_is_no_older_than_the_last_write_to_the_segment_before_its_own() {
+    let dir = TempDir::in_memory();
+    let mut log = open_crashed(dir.path(), small_segments());
+    for written_ms in [5000, 7000] {
+        append(&mut log, &batch(2, 10));
+        let path = log.active_segment().log.path();
+        log.roll(log.log_end_offset(), NOW).unwrap();
+        let file = Disk.open(&path, OpenMode::Write).unwrap();
+        file.set_modified_ms(written_ms).unwrap();
+    }
+    let times = [-1, 1, 2, 3, 4].map(|offset| log.write_ms_before(offset));
+    assert_eq!(times, [None, None, Some(5000), Some(5000), Some(7000)]);
 }

@@ -175,6 +175,36 @@ fn a_damaged_time_index_does_not_expire_its_segment() {
 }
 
 #[test]
+fn a_plausible_but_wrong_time_index_does_not_expire_its_segment() {
+    let dir = TempDir::in_memory();
+    let (end, _) = closed_log(&dir);
+    // The only entry has the timestamp 1001, which this turns into 768.
+    write_byte(&files(dir.path(), ".timeindex")[0], 7, 0);
+    let mut log = open_clean(&dir, end);
+    let now = 1001 + small_segments().retention_ms;
+    let ages = Default::default();
+    log.reader().verify_segment_ages(now, &ages).unwrap();
+    log.delete_old_segments(end, now).unwrap();
+    assert_eq!(log.log_start_offset(), 0);
+}
+
+#[test]
+fn a_damaged_batch_stops_neither_appends_nor_retention() {
+    let dir = TempDir::in_memory();
+    let (end, _) = closed_log(&dir);
+    let mut log = open_clean(&dir, end);
+    const MAGIC_POSITION: usize = 16;
+    for path in files(dir.path(), ".log") {
+        write_byte(&path, MAGIC_POSITION, 9);
+    }
+    log.append(&batch(1, 1), client_append(1)).unwrap();
+    let ages = Default::default();
+    log.reader().verify_segment_ages(NOW, &ages).unwrap();
+    log.delete_old_segments(end + 1, NOW).unwrap();
+    assert_eq!(log.log_start_offset(), end + 1);
+}
+
+#[test]
 fn damaged_epochs_are_read_from_all_batches() {
     for is_clean in [true, false] {
         let dir = TempDir::new();

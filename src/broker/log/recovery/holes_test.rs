@@ -211,6 +211,20 @@ fn on_a_full_disk_the_records_wait_in_the_directory_of_the_log() {
 }
 
 #[test]
+fn a_log_opens_although_the_disk_is_too_full_for_a_copy_of_the_rest_of_its_segment() {
+    let dir = TempDir::new();
+    killed_log(dir.path());
+    Loss::ZerosInTheMiddle.apply(dir.path());
+    sim_disk::start_recording_in(dir.path()).unwrap();
+    sim_disk::set_lack(Some(Lack::Space));
+    let log = reopen(dir.path(), small_segments(), false, 4);
+    sim_disk::stop_recording();
+    assert_eq!(offsets(&log), [0, 1, 2, 3]);
+    assert_eq!(count_files(dir.path(), ".log.stray"), 2);
+    assert_eq!(count_files(dir.path(), ".stray.tmp"), 0);
+}
+
+#[test]
 fn an_index_proves_a_hole_in_a_log_of_another_program() {
     let dir = TempDir::new();
     killed_log(dir.path());
