@@ -217,8 +217,8 @@ fn a_smaller_isr_raises_the_leader_epoch_only_for_brokers_before_kafka_3_6() {
     }
 }
 
-/// A partition that is being moved from broker 1 to the brokers 2 and 3. Broker 1 has restarted, and
-/// only broker 2 is in sync.
+/// A partition that is being moved from broker 1 to the brokers 2 and 3. Broker 1 has restarted,
+/// and only broker 2 is in sync.
 fn cluster_with_only_a_new_replica_in_sync(configs: &[(&str, &str)]) -> TestCluster {
     let (mut cluster, [one, two, _]) = cluster_with_brokers([1, 2, 3]);
     let mut topic = topic_on_brokers("t", [1]);
