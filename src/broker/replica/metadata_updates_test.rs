@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use super::dirs::moves_test::{ME, TestNode};
 use super::manager::ReplicaManager;
-use barnabas_base::{DirectoryId, NodeId, TopicId, Uuid};
+use barnabas_base::{DirectoryId, LeaderEpoch, NodeId, TopicId, Uuid};
 use barnabas_config::options::EffectiveOptions;
 use barnabas_log::config::LogConfig;
 use barnabas_log::dirs::LogHandle;
@@ -13,7 +13,8 @@ use barnabas_metadata::image::MetadataImage;
 use barnabas_metadata::image::changes::Changes;
 use barnabas_metadata::image::configs::ResourceType;
 use barnabas_metadata::record::{
-    ConfigRecord, PartitionRecord, Record, RemoveTopicRecord, TopicRecord,
+    ConfigRecord, NO_LEADER, PartitionChangeRecord, PartitionRecord, Record, RemoveTopicRecord,
+    TopicRecord,
 };
 use barnabas_os::allocator::allocated_bytes;
 use barnabas_os::disk::Disk;
@@ -25,28 +26,50 @@ pub(super) fn topic_id(number: u32) -> TopicId {
 
 /// The records of a topic with one partition and one option, whose name could collide.
 pub(super) fn creation_on(number: u32, replicas: &[NodeId]) -> [Record; 3] {
+    named_creation(&format!("topic.{number}"), number, replicas)
+}
+
+pub(super) fn named_creation(name: &str, number: u32, replicas: &[NodeId]) -> [Record; 3] {
     let topic_id = topic_id(number);
-    let name = format!("topic.{number}");
     let topic = TopicRecord {
-        name: name.as_str().into(),
+        name: name.into(),
         topic_id,
     };
-    let option = ConfigRecord {
-        resource_type: ResourceType::Topic.code(),
-        resource_name: name,
-        name: "retention.ms".into(),
-        value: Some("5000".into()),
-    };
+    let option = topic_option(name, "retention.ms", Some("5000"));
     let partition = PartitionRecord {
         topic_id,
         partition_id: 0,
         replicas: replicas.to_vec(),
         isr: replicas.to_vec(),
         leader: replicas[0],
+        leader_epoch: LeaderEpoch(0),
         directories: vec![DirectoryId::UNASSIGNED; replicas.len()],
         ..PartitionRecord::default()
     };
-    [topic.into(), option.into(), partition.into()]
+    [topic.into(), option, partition.into()]
+}
+
+/// Sets an option of a topic, or removes it with `None`.
+pub(super) fn topic_option(topic: &str, name: &str, value: Option<&str>) -> Record {
+    let option = ConfigRecord {
+        resource_type: ResourceType::Topic.code(),
+        resource_name: topic.into(),
+        name: name.into(),
+        value: value.map(Into::into),
+    };
+    option.into()
+}
+
+/// Gives the partition of a topic this ISR, whose first member becomes the leader.
+pub(super) fn election(number: u32, isr: &[NodeId]) -> Record {
+    let change = PartitionChangeRecord {
+        topic_id: topic_id(number),
+        partition_id: 0,
+        isr: Some(isr.to_vec()),
+        leader: isr.first().copied().unwrap_or(NO_LEADER),
+        ..PartitionChangeRecord::default()
+    };
+    change.into()
 }
 
 fn creation(number: u32) -> [Record; 3] {

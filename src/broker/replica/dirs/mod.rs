@@ -23,6 +23,14 @@ mod startup;
 mod syncing;
 
 #[cfg(test)]
+mod failures_test;
+#[cfg(test)]
+pub(super) mod hanging_test;
+#[cfg(test)]
 mod invariants_test;
 #[cfg(test)]
 pub(super) mod moves_test;
+#[cfg(test)]
+mod startup_test;
+#[cfg(test)]
+mod syncing_test;

@@ -4,10 +4,12 @@
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::time::Duration;
 
 use super::assignments::DirAssignment;
 use crate::fault::{DirMoveFault, PartitionFault};
 use crate::manager::ReplicaManager;
+use crate::metadata_updates_test::{apply, creation_on, named_creation, topic_id};
 use crate::partition::Partition;
 use crate::throttler::Throttler;
 use barnabas_base::{
@@ -24,7 +26,8 @@ use barnabas_log::testkit::{
 };
 use barnabas_metadata::image::MetadataImage;
 use barnabas_metadata::image::changes::Changes;
-use barnabas_metadata::record::{PartitionRecord, Record, TopicRecord};
+use barnabas_metadata::names::TRANSACTION_STATE_TOPIC;
+use barnabas_metadata::record::{PartitionChangeRecord, PartitionRecord, Record, TopicRecord};
 use barnabas_os::clock;
 use barnabas_os::disk::Disk;
 use barnabas_os::random::TestRng;
@@ -50,7 +53,7 @@ pub(crate) struct TestNode {
     epoch: i32,
 }
 
-fn paths(root: &Path) -> [PathBuf; 2] {
+pub(super) fn paths(root: &Path) -> [PathBuf; 2] {
     [root.join("a"), root.join("b")]
 }
 
@@ -83,11 +86,20 @@ fn image(registered: DirectoryId, epoch: i32) -> Arc<MetadataImage> {
 
 impl TestNode {
     /// Starts a node. The metadata assigns the partition to the directory `registered`.
-    fn start(root: &Path, registered: Option<DirectoryId>, epoch: i32) -> Self {
+    pub(super) fn start(root: &Path, registered: Option<DirectoryId>, epoch: i32) -> Self {
         Self::start_on(&paths(root), registered, epoch)
     }
 
     pub(crate) fn start_on(paths: &[PathBuf], registered: Option<DirectoryId>, epoch: i32) -> Self {
+        let node = Self::open(paths);
+        let registered = registered.unwrap_or_else(|| node.id(0));
+        let image = image(registered, epoch);
+        node.manager.load_logs(&image, &|_| false);
+        Self { epoch, ..node }
+    }
+
+    /// A node that has not loaded its logs yet.
+    pub(super) fn open(paths: &[PathBuf]) -> Self {
         let dirs = open_log_dirs(paths);
         let list: Vec<_> = paths.iter().map(|path| path.to_str().unwrap()).collect();
         let properties = [
@@ -97,14 +109,23 @@ impl TestNode {
         ];
         let properties = properties.map(|(name, value)| (name.to_owned(), value));
         let (config, _) = BrokerConfig::from_properties(&properties).unwrap();
-        let registered = registered.unwrap_or_else(|| dirs.dirs()[0].id());
-        let manager = ReplicaManager::new(ME, Arc::new(Options::new(config)), dirs);
-        manager.load_logs(&image(registered, epoch), &|_| false);
         Self {
-            manager,
+            manager: ReplicaManager::new(ME, Arc::new(Options::new(config)), dirs),
             tasks: Tasks::new(),
             throttler: Throttler::default(),
-            epoch,
+            epoch: 0,
+        }
+    }
+
+    pub(crate) fn metadata(&self) -> Arc<MetadataImage> {
+        self.manager.effective_image.borrow().clone()
+    }
+
+    /// Removes the deleted files from the disk without their delay.
+    pub(super) fn remove_deleted_files(&self) {
+        let later = clock::now() + Duration::from_secs(3600);
+        for deletion in self.manager.background.take_due_work(later).deletions {
+            deletion.delete_files().unwrap();
         }
     }
 
@@ -112,7 +133,7 @@ impl TestNode {
         self.manager.partition(TOPIC, 0).expect("it is here")
     }
 
-    fn id(&self, at: usize) -> DirectoryId {
+    pub(super) fn id(&self, at: usize) -> DirectoryId {
         self.manager.dirs().dirs()[at].id()
     }
 
@@ -139,7 +160,7 @@ impl TestNode {
     }
 
     /// Applies the reported log directory to the metadata.
-    fn apply_reported_dir(&self) -> Option<DirectoryId> {
+    pub(super) fn apply_reported_dir(&self) -> Option<DirectoryId> {
         let report = self.manager.take_dir_assignment_report(10);
         let id = report.replicas.first()?.dir;
         self.apply_partition_change(&image(id, self.epoch), 0);
@@ -171,7 +192,7 @@ impl TestNode {
     }
 
     /// The directories of the partition in both log directories.
-    fn partition_dirs(&self) -> Vec<String> {
+    pub(super) fn partition_dirs(&self) -> Vec<String> {
         let paths = self.manager.dirs().paths().iter();
         paths.flat_map(|path| partition_dirs_in(path)).collect()
     }
@@ -305,6 +326,88 @@ fn a_move_can_be_cancelled_or_redirected() {
     assert_eq!(node.dir_name(), "a");
     // The controller gets the previous directory again.
     assert_eq!(node.apply_reported_dir(), Some(node.id(0)));
+}
+
+#[test]
+fn the_new_directory_is_reported_only_when_the_copy_has_caught_up() {
+    let dir = TempDir::in_memory();
+    let node = TestNode::start(dir.path(), None, 0);
+    node.append(3);
+    assert_eq!(node.request_move(&node.path(1)), Ok(()));
+    assert_eq!(node.apply_reported_dir(), None);
+    node.continue_move();
+    // Further attempts wait for the metadata.
+    node.continue_move();
+    assert_eq!(node.dir_name(), "a");
+    assert_eq!(node.apply_reported_dir(), Some(node.id(1)));
+    assert_eq!(node.partition().dir_to_register(), node.id(1));
+}
+
+#[test]
+fn a_log_without_files_moves_at_once() {
+    let dir = TempDir::in_memory();
+    let node = TestNode::start(dir.path(), None, 0);
+    let creation = named_creation(TRANSACTION_STATE_TOPIC, 1, &[ME]);
+    let image = apply(&node.manager, creation);
+    let partition = node.manager.partition(topic_id(1), 0).unwrap();
+    assert_eq!(partition.dir().id(), node.id(1));
+    node.manager.take_dir_assignment_report(10);
+
+    let request = (partition.name.clone(), node.path(0));
+    assert_eq!(node.manager.alter_replica_log_dirs(&[request]), [Ok(())]);
+    assert!(!partition.is_moving());
+    let report = node.manager.take_dir_assignment_report(10);
+    assert_eq!(report.replicas[0].dir, node.id(0));
+    let appended = partition.with_log(|log| log.append(&batch(3, 10), client_append(0)));
+    appended.unwrap();
+    let has_files = paths(dir.path()).map(|it| Disk.exists(&it.join(partition.name.to_string())));
+    assert_eq!(has_files, [true, false]);
+    drop((node, partition));
+
+    let node = TestNode::open(&paths(dir.path()));
+    node.manager.load_logs(&image, &|_| false);
+    let partition = node.manager.partition(topic_id(1), 0).unwrap();
+    assert_eq!(partition.reader().log_end_offset(), 3);
+    assert_eq!(partition.reader().epoch_at(0), Some(LeaderEpoch(0)));
+}
+
+#[test]
+fn a_damaged_log_is_not_moved_and_takes_no_directory_offline() {
+    let dir = TempDir::in_memory();
+    let node = TestNode::start(dir.path(), None, 0);
+    node.append(3);
+    let segment = dir.path().join("a/t-0/00000000000000000000.log");
+    let mut bytes = Disk.read(&segment).unwrap();
+    bytes[100] ^= 1;
+    write_file(&segment, &bytes);
+    assert_eq!(node.request_move(&node.path(1)), Ok(()));
+    node.complete_move();
+    assert_eq!(node.dir_name(), "a");
+    assert_eq!(node.partition().assigned_dir(), Some(node.id(0)));
+    let due = node.manager.background.take_due_work(clock::now());
+    assert!(due.failed.is_empty() && !node.manager.dirs().has_offline());
+}
+
+#[test]
+fn a_replica_that_arrives_later_is_created_in_the_requested_directory() {
+    let dir = TempDir::in_memory();
+    let node = TestNode::start(dir.path(), None, 0);
+    let other = NodeId(2);
+    apply(&node.manager, creation_on(1, &[other]));
+    let request = (TopicPartition::new("topic.1", 0), node.path(0));
+    let codes = node.manager.alter_replica_log_dirs(&[request]);
+    assert_eq!(codes, [Err(DirMoveFault::NoReplica)]);
+    let reassignment = PartitionChangeRecord {
+        topic_id: topic_id(1),
+        partition_id: 0,
+        replicas: Some(vec![other, ME]),
+        directories: Some(vec![DirectoryId::UNASSIGNED; 2]),
+        ..PartitionChangeRecord::default()
+    };
+    apply(&node.manager, [reassignment.into()]);
+    // The other directory has fewer logs.
+    let partition = node.manager.partition(topic_id(1), 0).unwrap();
+    assert_eq!(partition.dir().id(), node.id(0));
 }
 
 #[test]

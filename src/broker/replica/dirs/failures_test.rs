@@ -1,0 +1,60 @@
+//! What goes offline after a failed operation: nothing, one log, or its directory.
+
+use std::io;
+
+use super::moves_test::TestNode;
+use crate::fault::PartitionFault;
+use barnabas_log::fault::Fault;
+use barnabas_os::clock;
+use barnabas_os::disk::Disk;
+use barnabas_os::testkit::TempDir;
+
+/// Handles the reported failures, as the maintenance does.
+fn handle_failures(node: &TestNode) {
+    for (name, failure) in node.manager.background.take_due_work(clock::now()).failed {
+        node.manager.handle_failed_operation(&name, &failure);
+    }
+}
+
+#[tokio::test]
+async fn a_failed_read_takes_its_directory_offline_only_after_an_error_of_the_disk() {
+    let dir = TempDir::in_memory();
+    let node = TestNode::start(dir.path(), None, 0);
+    let partition = node.partition();
+    let segment = dir.path().join("a/t-0/00000000000000000000.log");
+    let of_disk = |kind: io::ErrorKind| Fault::Disk {
+        path: segment.clone(),
+        source: kind.into(),
+    };
+    let damage = Fault::Malformed {
+        path: segment.clone(),
+        why: "test",
+    };
+    for (fault, is_offline) in [
+        (damage, false),
+        (of_disk(io::ErrorKind::NotFound), false),
+        (of_disk(io::ErrorKind::Other), true),
+    ] {
+        let read = partition.run_blocking_read(move || Err::<(), _>(fault));
+        assert!(matches!(read.await, Err(PartitionFault::Read(_))));
+        handle_failures(&node);
+        assert_eq!(partition.is_offline(), is_offline);
+        assert_eq!(node.manager.dirs().has_offline(), is_offline);
+    }
+}
+
+#[test]
+fn missing_files_take_only_their_log_offline_while_its_directory_exists() {
+    for (removed, is_dir_offline) in [("a/t-0", false), ("a", true)] {
+        let dir = TempDir::in_memory();
+        let node = TestNode::start(dir.path(), None, 0);
+        node.append(3);
+        Disk.remove_dir_all(&dir.path().join(removed)).unwrap();
+        let partition = node.partition();
+        let rolled = partition.with_log(|log| log.roll(3, 0).map(drop));
+        partition.report_fault(&rolled.unwrap_err());
+        handle_failures(&node);
+        assert!(partition.is_offline());
+        assert_eq!(node.manager.dirs().has_offline(), is_dir_offline);
+    }
+}

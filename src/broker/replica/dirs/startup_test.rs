@@ -1,0 +1,134 @@
+//! What a start does with future logs, with two logs of one partition, and with unassigned logs.
+
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use super::moves_test::{TOPIC, TestNode, paths};
+use crate::fault::PartitionFault;
+use barnabas_base::DirectoryId;
+use barnabas_log::testkit::write_file;
+use barnabas_os::disk::Disk;
+use barnabas_os::testkit::TempDir;
+
+const SEGMENT: &str = "00000000000000000000.log";
+
+/// Stops a node during a move from `a` to `b`, whose copy has three of five records. Returns the
+/// ids of both directories.
+fn stop_during_move(root: &Path) -> [DirectoryId; 2] {
+    let node = TestNode::start(root, None, 0);
+    node.append(3);
+    node.request_move(&node.path(1)).unwrap();
+    node.continue_move();
+    node.append(2);
+    node.manager.close_logs(7);
+    [node.id(0), node.id(1)]
+}
+
+fn future_dir(root: &Path) -> PathBuf {
+    let mut entries = Disk.list(&root.join("b")).unwrap().into_iter();
+    let future = entries.find(|it| it.name.ends_with("-future")).unwrap();
+    root.join("b").join(future.name)
+}
+
+fn is_offline(node: &TestNode) -> bool {
+    let found = node.manager.hosted_partition(TOPIC, 0);
+    matches!(found, Err(PartitionFault::Offline))
+}
+
+#[test]
+fn a_future_log_replaces_a_missing_original_only_if_the_metadata_names_its_directory() {
+    for (registered, end, left) in [(0, 0, &["a/t-0", "b/t-0 future"][..]), (1, 3, &["b/t-0"])] {
+        let dir = TempDir::in_memory();
+        let ids = stop_during_move(dir.path());
+        Disk.remove_dir_all(&dir.path().join("a/t-0")).unwrap();
+        let node = TestNode::start(dir.path(), Some(ids[registered]), 1);
+        assert_eq!(node.partition_dirs(), left);
+        assert_eq!(node.end(), end);
+        assert!(!node.partition().is_moving());
+    }
+}
+
+#[test]
+fn a_future_log_does_not_replace_a_damaged_original() {
+    let dir = TempDir::in_memory();
+    let [_, b] = stop_during_move(dir.path());
+    write_file(&dir.path().join("a/t-0").join(SEGMENT), &[b'x'; 200]);
+    let node = TestNode::start(dir.path(), Some(b), 1);
+    assert!(is_offline(&node));
+    assert_eq!(node.partition_dirs(), ["a/t-0", "b/t-0 future"]);
+}
+
+#[test]
+fn a_damaged_future_log_is_deleted_and_its_move_can_start_again() {
+    let dir = TempDir::in_memory();
+    let [a, _] = stop_during_move(dir.path());
+    write_file(&future_dir(dir.path()).join(SEGMENT), &[b'x'; 200]);
+    let node = TestNode::start(dir.path(), Some(a), 1);
+    assert!(!node.partition().is_moving());
+    node.remove_deleted_files();
+    assert_eq!(node.partition_dirs(), ["a/t-0"]);
+    node.request_move(&node.path(1)).unwrap();
+    node.complete_move();
+    assert_eq!((node.dir_name().as_str(), node.end()), ("b", 5));
+}
+
+#[test]
+fn a_future_log_beside_its_original_is_deleted() {
+    let dir = TempDir::in_memory();
+    let [_, b] = stop_during_move(dir.path());
+    Disk.rename(&dir.path().join("a/t-0"), &dir.path().join("b/t-0"))
+        .unwrap();
+    let node = TestNode::start(dir.path(), Some(b), 1);
+    assert_eq!(node.partition_dirs(), ["b/t-0", "b/t-0 delete"]);
+    assert_eq!(node.end(), 5);
+}
+
+#[test]
+fn an_unassigned_log_is_deleted_only_if_its_topic_is_known_to_be_deleted() {
+    for (is_damaged, was_removed, left) in [
+        (false, false, &["a/t-0 stray"][..]),
+        (false, true, &[]),
+        (true, false, &["a/t-0"]),
+        (true, true, &[]),
+    ] {
+        let dir = TempDir::in_memory();
+        stop_during_move(dir.path());
+        if is_damaged {
+            write_file(&dir.path().join("a/t-0").join(SEGMENT), &[b'x'; 200]);
+        }
+        let node = TestNode::open(&paths(dir.path()));
+        node.manager.load_logs(&Arc::default(), &|_| was_removed);
+        node.remove_deleted_files();
+        assert_eq!(node.partition_dirs(), left, "{is_damaged} {was_removed}");
+    }
+}
+
+/// Leaves a log of `t-0` in a log directory, and returns the id of that directory.
+fn write_log(log_dir: PathBuf, (epoch, records): (i32, usize)) -> DirectoryId {
+    let node = TestNode::start_on(&[log_dir], None, epoch);
+    node.append(records);
+    node.manager.close_logs(7);
+    node.id(0)
+}
+
+#[test]
+fn of_two_logs_the_newer_is_used_and_the_other_is_kept_if_the_metadata_names_it() {
+    // The leader epoch and the number of records in `a` and in `b`, and the registered directory.
+    for (in_a, in_b, registered, left) in [
+        ((0, 5), (0, 3), 0, ["a/t-0", "b/t-0 delete"]),
+        ((0, 5), (0, 3), 1, ["a/t-0", "b/t-0 stray"]),
+        ((0, 3), (0, 5), 0, ["a/t-0 stray", "b/t-0"]),
+        ((0, 5), (1, 3), 0, ["a/t-0 stray", "b/t-0"]),
+        ((1, 3), (0, 5), 1, ["a/t-0", "b/t-0 stray"]),
+        ((0, 3), (0, 3), 0, ["a/t-0", "b/t-0 delete"]),
+        ((0, 3), (0, 3), 1, ["a/t-0 delete", "b/t-0"]),
+    ] {
+        let dir = TempDir::in_memory();
+        let [a, b] = paths(dir.path());
+        let ids = [write_log(a, in_a), write_log(b, in_b)];
+        let node = TestNode::start(dir.path(), Some(ids[registered]), 2);
+        assert_eq!(node.partition_dirs(), left, "{in_a:?} {in_b:?}");
+        let used = format!("{}/t-0", node.dir_name());
+        assert!(left.contains(&used.as_str()), "{in_a:?} {in_b:?}");
+    }
+}
