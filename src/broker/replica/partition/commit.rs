@@ -92,3 +92,44 @@ async fn wait_until(
     }
     Ok(())
 }
+
+#[cfg(test)]
+mod tests {
+    use std::future::ready;
+
+    use super::*;
+    use crate::dirs::moves_test::{ME, TestNode};
+    use crate::metadata_updates_test::{apply, creation_on, election, topic_id, topic_option};
+    use barnabas_base::NodeId;
+    use barnabas_log::producers::TransactionVerification;
+    use barnabas_log::testkit::batch;
+    use barnabas_os::testkit::TempDir;
+
+    #[tokio::test]
+    async fn a_late_response_depends_on_what_has_happened_since_the_commit() {
+        let dir = TempDir::in_memory();
+        let node = TestNode::start_on(&[dir.path().to_owned()], None, 0);
+        let other = NodeId(2);
+        apply(&node.manager, creation_on(1, &[ME, other]));
+        apply(&node.manager, [election(1, &[ME])]);
+        let partition = node.manager.partition(topic_id(1), 0).unwrap();
+        let epoch = partition.leader_and_isr().leader_epoch;
+        let append = || partition.append(batch(1, 10), TransactionVerification::NotRequired, false);
+        let wait = |end| wait_until_committed_by(partition.clone(), end, epoch, ready(()));
+        append().await.unwrap();
+        wait(1).await.unwrap();
+
+        let minimum = topic_option("topic.1", "min.insync.replicas", Some("2"));
+        apply(&node.manager, [minimum]);
+        append().await.unwrap();
+        assert!(matches!(
+            wait(1).await,
+            Err(PartitionFault::NotEnoughReplicasAfterAppend)
+        ));
+        assert!(matches!(wait(2).await, Err(PartitionFault::CommitTimedOut)));
+
+        apply(&node.manager, [election(1, &[other])]);
+        wait(1).await.unwrap();
+        assert!(matches!(wait(2).await, Err(PartitionFault::NotLeader)));
+    }
+}

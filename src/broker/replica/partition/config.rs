@@ -263,29 +263,39 @@ fn read_partition_config(
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::metadata_updates_test::topic_option;
     use barnabas_config::options::Options;
-    use barnabas_metadata::record::ConfigRecord;
 
-    /// The configuration of a topic with these options and one that only a later release accepts.
-    fn with_invalid_option(others: &[(&str, &str)]) -> Arc<LogConfig> {
+    fn broker_options() -> Options {
         let broker = [
             ("remote.log.storage.url", "file:///store"),
             ("log.retention.ms", "1000"),
             ("log.retention.bytes", "2000"),
         ];
         let broker = broker.map(|(name, value)| (name.to_owned(), value.to_owned()));
-        let options = Options::new(BrokerConfig::from_properties(&broker).unwrap().0);
+        Options::new(BrokerConfig::from_properties(&broker).unwrap().0)
+    }
+
+    fn image_with(topic: &str, options: &[(&str, &str)]) -> MetadataImage {
         let mut image = MetadataImage::default();
-        for (name, value) in [("compression.type", "future")].iter().chain(others) {
-            let record = ConfigRecord {
-                resource_type: ResourceType::Topic.code(),
-                resource_name: "t".into(),
-                name: (*name).into(),
-                value: Some((*value).into()),
-            };
-            image.replay(&record.into()).unwrap();
+        for (name, value) in options {
+            let option = topic_option(topic, name, Some(*value));
+            image.replay(&option).unwrap();
         }
-        partition_config(&options.current(), &image, "t").log
+        image
+    }
+
+    fn config_with(topic: &str, options: &[(&str, &str)]) -> Arc<LogConfig> {
+        let image = image_with(topic, options);
+        partition_config(&broker_options().current(), &image, topic).log
+    }
+
+    /// The configuration of a topic with these options and one that only a later release accepts.
+    fn with_invalid_option(others: &[(&str, &str)]) -> Arc<LogConfig> {
+        config_with(
+            "t",
+            &[&[("compression.type", "future")][..], others].concat(),
+        )
     }
 
     #[test]
@@ -299,5 +309,99 @@ mod tests {
         let tiered = with_invalid_option(&[year, ("remote.storage.enable", "true")]);
         assert!(tiered.tiering.is_some());
         assert_eq!([tiered.retention_ms, tiered.retention_bytes], [-1, -1]);
+    }
+
+    #[test]
+    fn a_topic_with_an_invalid_option_still_syncs_every_record() {
+        assert!(with_invalid_option(&[(FLUSH_MESSAGES, " 1")]).syncs_every_record());
+        assert!(!with_invalid_option(&[(FLUSH_MESSAGES, "2")]).syncs_every_record());
+    }
+
+    #[test]
+    fn an_invalid_value_of_the_tiering_option_gives_the_defaults() {
+        let config = config_with("t", &[("remote.storage.enable", "future")]);
+        assert!(config.tiering.is_none() && !config.deletes_remote_part);
+    }
+
+    #[test]
+    fn no_option_removes_the_state_of_share_groups_or_remote_segments() {
+        for (topic, keeps_all) in [
+            (SHARE_GROUP_STATE_TOPIC, true),
+            (REMOTE_LOG_METADATA_TOPIC, true),
+            (GROUP_METADATA_TOPIC, false),
+            ("t", false),
+        ] {
+            let config = config_with(topic, &[("cleanup.policy", "compact")]);
+            let retention = if keeps_all { [-1, -1] } else { [1000, 2000] };
+            assert_eq!([config.retention_ms, config.retention_bytes], retention);
+            assert_eq!([config.delete, config.compact], [keeps_all, !keeps_all]);
+            let lists_segments = topic == REMOTE_LOG_METADATA_TOPIC;
+            assert_eq!(config.uses_reserve, lists_segments);
+            assert_eq!(config.syncs_every_record(), lists_segments);
+        }
+    }
+
+    #[test]
+    fn transactions_are_synced_while_a_topic_of_a_user_syncs_every_record() {
+        let options = broker_options().current();
+        for (topic, messages, are_synced) in [
+            ("t", "1", true),
+            ("t", "2", false),
+            (SHARE_GROUP_STATE_TOPIC, "1", false),
+        ] {
+            let image = image_with(topic, &[(FLUSH_MESSAGES, messages)]);
+            let config = |topic| partition_config(&options, &image, topic).log;
+            let synced = synced_topics(&options, &image);
+            assert_eq!(synced.contains(topic), messages == "1");
+            assert_eq!(synced.contains(TRANSACTION_STATE_TOPIC), are_synced);
+            let states = config(TRANSACTION_STATE_TOPIC);
+            assert_eq!(states.syncs_every_record(), are_synced);
+            assert_eq!(config(GROUP_METADATA_TOPIC).syncs_transactions, are_synced);
+            let other = config("other");
+            assert!(!other.syncs_every_record() && !other.syncs_transactions);
+        }
+    }
+
+    #[test]
+    fn local_retention_and_copy_lag_can_inherit_their_limits() {
+        let limits = |options: &[(&str, &str)]| {
+            let options = [&[("remote.storage.enable", "true")][..], options].concat();
+            assert!(
+                config_with(GROUP_METADATA_TOPIC, &options)
+                    .tiering
+                    .is_none()
+            );
+            let it = config_with("t", &options).tiering.unwrap();
+            let local = [it.local_retention_ms, it.local_retention_bytes];
+            [local, [it.copy_lag_ms, it.copy_lag_bytes]]
+        };
+        let inherited_lag = [
+            ("remote.copy.lag.ms", "-1"),
+            ("remote.copy.lag.bytes", "-1"),
+        ];
+        let own_lag = [("remote.copy.lag.ms", "1"), ("remote.copy.lag.bytes", "2")];
+        let local = [
+            ("local.retention.ms", "10"),
+            ("local.retention.bytes", "20"),
+        ];
+        assert_eq!(limits(&inherited_lag), [[1000, 2000]; 2]);
+        assert_eq!(limits(&[local, inherited_lag].concat()), [[10, 20]; 2]);
+        assert_eq!(limits(&[local, own_lag].concat()), [[10, 20], [1, 2]]);
+    }
+
+    #[test]
+    fn the_compaction_lag_closes_the_segments_only_of_a_compacted_topic() {
+        for (policy, lag_ms, segment_ms) in [
+            ("compact", "4000", 4000),
+            ("compact", "6000", 5000),
+            ("delete", "4000", 5000),
+        ] {
+            let options = [
+                ("cleanup.policy", policy),
+                ("max.compaction.lag.ms", lag_ms),
+                ("segment.ms", "5000"),
+            ];
+            assert_eq!(config_with("t", &options).segment_ms, segment_ms);
+        }
     }
 }

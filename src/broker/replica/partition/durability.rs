@@ -279,7 +279,10 @@ impl Partition {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::dirs::moves_test::{ME, TestNode};
+    use crate::metadata_updates_test::{apply, named_creation, topic_id};
     use crate::testkit::leader;
+    use barnabas_base::FastMap;
     use barnabas_log::producers::TransactionVerification;
     use barnabas_log::testkit::batch;
     use barnabas_os::testkit::TempDir;
@@ -368,5 +371,64 @@ mod tests {
         partition.flush_now().unwrap();
         assert!(!partition.needs_flush_before_response(3));
         assert_eq!(partition.high_watermark(), 3);
+    }
+
+    #[tokio::test]
+    async fn only_a_pruned_log_is_flushed_before_its_records_are_deleted() {
+        for (topic, is_pruned) in [(SHARE_GROUP_STATE_TOPIC, true), ("plain", false)] {
+            let dir = TempDir::in_memory();
+            let node = TestNode::start_on(&[dir.path().to_owned()], None, 0);
+            apply(&node.manager, named_creation(topic, 1, &[ME]));
+            let partition = node.manager.partition(topic_id(1), 0).unwrap();
+            let log = partition.reader();
+            append(&partition).await;
+            append(&partition).await;
+            assert_eq!(partition.delete_records(1).await.unwrap(), 1);
+            assert_eq!(log.durable_offset() == 2, is_pruned, "{topic}");
+
+            append(&partition).await;
+            let ends = FastMap::from_iter([(partition.key(), 2)]);
+            node.manager.delete_records_below(&ends).unwrap();
+            assert_eq!(log.log_start_offset(), 2);
+            assert_eq!(log.durable_offset() == 3, is_pruned, "{topic}");
+        }
+    }
+
+    #[tokio::test]
+    async fn only_stricter_options_flush_the_waiting_records() {
+        let dir = TempDir::in_memory();
+        let limits = |flush_messages, flush_ms| LogConfig {
+            flush_messages,
+            flush_ms,
+            ..LogConfig::default()
+        };
+        let partition = leader(&dir, limits(10, 1000));
+        for (former, is_flushed) in [
+            (limits(10, 1000), false),
+            (limits(9, 999), false),
+            (limits(11, 1000), true),
+            (limits(10, 1001), true),
+        ] {
+            partition.flush_if_stricter_than(&former);
+            let due = partition.background.take_due_work(clock::now());
+            assert_eq!(due.flushes.contains(&partition.name), is_flushed);
+        }
+    }
+
+    #[tokio::test]
+    async fn a_periodic_checkpoint_flushes_only_a_segment_with_many_durable_bytes() {
+        let dir = TempDir::in_memory();
+        let partition = leader(&dir, LogConfig::default());
+        let large = batch(1, 900 << 10);
+        for (batches, durable) in [(4, 4), (1, 7)] {
+            for _ in 0..batches {
+                let proof = TransactionVerification::NotRequired;
+                partition.append(large.clone(), proof, true).await.unwrap();
+            }
+            partition.flush_now().unwrap();
+            append(&partition).await;
+            partition.checkpoint_active_segment();
+            assert_eq!(partition.reader().durable_offset(), durable);
+        }
     }
 }

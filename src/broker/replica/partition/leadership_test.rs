@@ -363,6 +363,78 @@ fn the_low_watermark_ignores_fenced_brokers() {
 }
 
 #[test]
+fn commits_wait_for_members_of_the_isr_and_for_proposed_ones() {
+    let awaited = |it: &Story| [2, 3, 4].map(|id| it.leadership.commits_wait_for(NodeId(id)));
+    let mut it = story(&[1, 2]);
+    assert_eq!(awaited(&it), [true, false, false]);
+    it.fetches(3, 0);
+    it.registers(3, BROKER_EPOCH, true);
+    assert_eq!(awaited(&it), [true, true, false]);
+    it.controller_decides(IsrDecision::Ineligible);
+    assert_eq!(awaited(&it), [true, false, false]);
+    it.elects(2, &[1, 2, 3]);
+    assert_eq!(awaited(&it), [false; 3]);
+}
+
+#[test]
+fn a_former_leader_confirms_only_what_it_has_committed_itself() {
+    let committed =
+        |it: &Story, epoch| [6, 7].map(|end| it.leadership.has_committed(end, LeaderEpoch(epoch)));
+    let mut it = story(&[1, 2]);
+    it.appends(10);
+    it.elects(1, &[1, 2]);
+    it.fetches(2, 6);
+    assert_eq!(committed(&it, 0), [true, false]);
+    it.elects(2, &[1, 2]);
+    it.leader_commits(10, 2);
+    assert_eq!(committed(&it, 0), [true, false]);
+    assert_eq!(committed(&it, 1), [true, false]);
+    assert_eq!(committed(&it, 2), [false, false]);
+}
+
+#[test]
+fn a_durable_deletion_waits_for_every_replica_that_can_be_elected() {
+    let mut it = story(&[1, 2, 3]);
+    it.appends(10);
+    assert!(it.accepts(FollowerFetch {
+        log_start_offset: 5,
+        ..it.fetch(2, 10)
+    }));
+    it.fetches(3, 10);
+    it.registers(3, BROKER_EPOCH, true);
+    let deleted = |it: &Story| [5, 6].map(|offset| it.leadership.is_deleted(offset, 8).unwrap());
+    assert_eq!(deleted(&it), [true, false]);
+    for (isr, is_deleted) in [(&[1, 2, 3][..], false), (&[1, 2], true), (&[1], false)] {
+        let mut state = it.next_state(isr);
+        state.limits.keeps_deletions = true;
+        it.applies(state);
+        assert_eq!(deleted(&it), [is_deleted, false], "{isr:?}");
+        assert_eq!(it.leadership.log_start_of_isr(8, LeaderEpoch(1)), None);
+    }
+}
+
+#[test]
+fn a_high_watermark_without_a_response_applies_only_to_a_verified_log() {
+    let commits_meanwhile = |it: &mut Story, offset| {
+        let end = it.log_end();
+        let _ = it
+            .leadership
+            .leader_committed_meanwhile(offset, LeaderEpoch(1), end);
+    };
+    let mut it = story(&[1, 2, 3]);
+    it.appends(10);
+    it.elects(2, &[1, 2, 3]);
+    commits_meanwhile(&mut it, 5);
+    it.expect(0, &[]);
+    it.leader_commits(2, 1);
+    commits_meanwhile(&mut it, 5);
+    it.expect(5, &[]);
+    let _ = it.leadership.truncating();
+    commits_meanwhile(&mut it, 8);
+    it.expect(5, &[]);
+}
+
+#[test]
 fn only_a_member_of_the_isr_that_did_not_just_lead_expects_its_election() {
     let mut it = story(&[1, 2, 3]);
     it.elects(2, &[1, 2, 3]);

@@ -338,3 +338,7 @@ fn bytes_within_segment(batches: &[u8]) -> usize {
     let limit = first.map_or(0, |it| it.last_offset() + i64::from(i32::MAX));
     copies::bytes_below(batches, limit)
 }
+
+#[cfg(test)]
+#[path = "mirror_test.rs"]
+mod tests;
