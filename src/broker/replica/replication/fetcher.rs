@@ -850,3 +850,7 @@ async fn until_interrupted(
     }
     Interruption::Obsolete
 }
+
+#[cfg(test)]
+#[path = "fetcher_test.rs"]
+mod tests;

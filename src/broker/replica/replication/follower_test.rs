@@ -7,13 +7,16 @@ use std::sync::{Arc, mpsc};
 use futures_util::FutureExt;
 
 use super::fetch_state::Truncation;
+use crate::dirs::hanging_test::{make_stuck, make_working};
 use crate::dirs::moves_test::{ME, TOPIC, TestNode, batches};
 use crate::fault::FollowerFault;
+use crate::metadata_updates_test::{apply, named_creation, topic_id, topic_option};
 use crate::partition::FetchIsolation;
 use barnabas_base::{LeaderEpoch, NodeId};
 use barnabas_log::testkit::batch;
 use barnabas_metadata::image::MetadataImage;
 use barnabas_metadata::image::changes::Changes;
+use barnabas_metadata::names::SHARE_GROUP_STATE_TOPIC;
 use barnabas_metadata::record::PartitionChangeRecord;
 use barnabas_os::disk::Disk;
 use barnabas_os::random::TestRng;
@@ -60,7 +63,7 @@ fn position(node: &TestNode) -> FollowerPosition {
 }
 
 /// A response with one batch of three records, from a leader that is far ahead.
-fn response(base_offset: i64, epoch: i32) -> FetchedRecords {
+pub(super) fn response(base_offset: i64, epoch: i32) -> FetchedRecords {
     let mut bytes = batch(3, 7).to_vec();
     bytes[..8].copy_from_slice(&base_offset.to_be_bytes());
     bytes[12..16].copy_from_slice(&epoch.to_be_bytes());
@@ -337,4 +340,72 @@ async fn a_truncation_also_applies_to_the_copy_in_another_directory() {
     node.complete_move();
     assert_eq!(node.dir_name(), "b");
     assert_eq!(batches(&node.partition()), expected);
+}
+
+#[test]
+fn a_failed_truncation_of_the_copy_ends_only_the_move() {
+    let dir = TempDir::in_memory();
+    let node = former_leader(dir.path());
+    let target = node.manager.dirs().dirs()[1].id();
+    node.request_move(&node.path(1)).unwrap();
+    node.continue_move();
+    sim_disk::start_recording_in(dir.path()).unwrap();
+    sim_disk::fail_after(0, Failure::Broken);
+    truncate(&node, 3).unwrap();
+    sim_disk::stop_recording();
+    assert_eq!(node.manager.dirs().failed(), [target]);
+    assert!(!node.partition().is_moving());
+    assert_eq!((node.dir_name().as_str(), node.end()), ("a", 3));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_truncation_is_refused_while_the_disk_of_the_copy_hangs() {
+    let dir = TempDir::in_memory();
+    let node = former_leader(dir.path());
+    node.request_move(&node.path(1)).unwrap();
+    let (_, target) = node.partition().future_log().unwrap();
+    make_stuck(&target).await;
+    assert!(truncate(&node, 3).is_err());
+    assert_eq!(node.end(), 9);
+    make_working(&target).await;
+    truncate(&node, 3).unwrap();
+    assert_eq!(node.end(), 3);
+}
+
+#[tokio::test]
+async fn the_batches_before_an_invalid_one_are_flushed_before_the_next_fetch() {
+    let dir = TempDir::in_memory();
+    let node = former_leader(dir.path());
+    let option = topic_option("t", "flush.messages", Some("1"));
+    apply(&node.manager, [option]);
+    let mut bytes = [response(9, 1).batches, response(12, 1).batches].concat();
+    *bytes.last_mut().unwrap() ^= 1;
+    let fetched = FetchedRecords {
+        batches: bytes.into(),
+        ..response(9, 1)
+    };
+    assert!(store(&node, fetched).await.is_err());
+    assert_eq!(node.end(), 12);
+    assert!(node.partition().needs_flush_before_response(12));
+}
+
+#[tokio::test]
+async fn a_pruned_log_follows_the_log_start_only_when_it_has_caught_up_and_flushed() {
+    let dir = TempDir::in_memory();
+    let node = start(dir.path());
+    let creation = named_creation(SHARE_GROUP_STATE_TOPIC, 1, &[OTHER, ME]);
+    apply(&node.manager, creation);
+    let partition = node.manager.partition(topic_id(1), 0).unwrap();
+    for (base_offset, log_start) in [(0, 0), (3, 2)] {
+        let fetched = FetchedRecords {
+            high_watermark: 6,
+            log_start_offset: 2,
+            ..response(base_offset, 0)
+        };
+        let position = partition.follower_position(LeaderEpoch(0)).unwrap();
+        let stored = partition.store_fetched(position, fetched, usize::MAX);
+        stored.await.unwrap();
+        assert_eq!(partition.reader().log_start_offset(), log_start);
+    }
+    assert_eq!(partition.reader().durable_offset(), 6);
 }

@@ -86,3 +86,58 @@ fn markers_before_removal(batches: &[u8], mut next_offset: i64) -> Option<Vec<i6
     }
     None
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use barnabas_log::testkit::{batch, marker_batch};
+    use barnabas_protocol::records::build::BatchBuilder;
+
+    fn at(base_offset: i64, batch: &[u8]) -> Vec<u8> {
+        [&base_offset.to_be_bytes()[..], &batch[8..]].concat()
+    }
+
+    #[test]
+    fn only_an_old_transaction_from_before_the_fetches_can_have_lost_its_marker() {
+        let suspects = Suspects {
+            first_fetched_offset: 10,
+            expired_ms: 5000,
+            ended: vec![8],
+        };
+        let producer = |producer_id, txn_start_offset, last_timestamp| ActiveProducer {
+            producer_id,
+            epoch: 0,
+            last_sequence: 0,
+            last_timestamp,
+            coordinator_epoch: 0,
+            txn_start_offset,
+        };
+        let mut producers = vec![
+            producer(5, None, 5000),
+            producer(6, Some(10), 5000),
+            producer(7, Some(9), 5001),
+            producer(8, Some(9), 5000),
+        ];
+        assert!(!suspects.are_among(&producers));
+        producers.push(producer(9, Some(9), 5000));
+        assert!(suspects.are_among(&producers));
+    }
+
+    #[test]
+    fn markers_count_up_to_the_first_gap_or_emptied_marker() {
+        let records = at(10, &batch(2, 1));
+        let marker = |offset, producer| at(offset, &marker_batch(producer, true));
+        let emptied = BatchBuilder::new(13).producer(8, 0, -1).transactional();
+        let emptied = emptied.control().build().unwrap();
+        let empty_records = BatchBuilder::new(13).build().unwrap();
+        let followed_by = |next: &[u8]| {
+            let batches = [&records[..], &marker(12, 7), next, &marker(14, 9)].concat();
+            markers_before_removal(&batches, 10)
+        };
+        assert_eq!(followed_by(&marker(13, 8)), None);
+        assert_eq!(followed_by(&empty_records), None);
+        assert_eq!(followed_by(&[]), Some(vec![7]));
+        assert_eq!(followed_by(&emptied), Some(vec![7]));
+        assert_eq!(markers_before_removal(&records, 9), Some(vec![]));
+    }
+}
