@@ -21,3 +21,6 @@ mod producer_expiry;
 mod retention;
 mod rounds;
 mod write_behind;
+
+#[cfg(test)]
+mod cleanup_test;
