@@ -67,6 +67,9 @@ pub struct ReplicaManager {
     pub(super) withdrawn_creations: Mutex<HashSet<(TopicId, i32)>>,
     /// Replicas whose log is lost, until the metadata records that.
     pub(super) lost_logs: Mutex<HashMap<(TopicId, i32), TopicPartition>>,
+    /// Replicas for which the startup has found a future log in the directory that the metadata
+    /// names.
+    pub(super) registered_moves: Mutex<HashSet<(TopicId, i32)>>,
     /// Partitions whose log is missing, damaged or in an offline directory.
     pub(super) offline_partitions: RwLock<HashSet<(TopicId, i32)>>,
     /// Whether the startup has loaded all existing logs.
@@ -110,6 +113,7 @@ impl ReplicaManager {
             failed_creations: Mutex::default(),
             withdrawn_creations: Mutex::default(),
             lost_logs: Mutex::default(),
+            registered_moves: Mutex::default(),
             offline_partitions: RwLock::default(),
             is_loaded: AtomicBool::new(false),
             has_crashed: AtomicBool::new(false),

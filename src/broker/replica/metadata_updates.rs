@@ -219,7 +219,7 @@ impl ReplicaManager {
         }
         let has_withdrawn_without_log =
             assigned_dir == Some(LOST) && self.failed_creations.lock().contains(&key);
-        if !has_withdrawn_without_log && !self.may_create_log(&topic_partition, registration) {
+        if !has_withdrawn_without_log && !self.may_create_log(key, &topic_partition, registration) {
             let is_news = self.offline_partitions.write().insert(key);
             if is_news && assigned_dir == Some(EMPTY) {
                 error!(partition = %topic_partition, "the log of a replica is still missing, it waits for another leader or an unclean election");
@@ -319,6 +319,7 @@ impl ReplicaManager {
     /// lost one.
     fn may_create_log(
         &self,
+        key: PartitionKey,
         topic_partition: &TopicPartition,
         registration: &topics::Partition,
     ) -> bool {
@@ -327,7 +328,9 @@ impl ReplicaManager {
         let is_here = self.dirs.log(topic_partition).is_some();
         let can_be_fetched = self.can_copy_from_leader(registration);
         match assigned_dir(registration, self.node).filter(is_chosen) {
-            Some(id) if self.dirs.dir(id).is_some() => true,
+            Some(id) if self.dirs.dir(id).is_some() => {
+                is_here || can_be_fetched || !self.may_have_offline_original(key)
+            }
             // As in Kafka, one more restart brings back a partition that has no other replica.
             Some(EMPTY) => {
                 let is_restart =
@@ -348,6 +351,7 @@ impl ReplicaManager {
     /// Forgets a replica that has no log. Returns whether it was offline.
     pub(super) fn forget_missing_log(&self, key: PartitionKey) -> bool {
         self.failed_creations.lock().remove(&key);
+        self.registered_moves.lock().remove(&key);
         self.offline_partitions.write().remove(&key)
     }
 

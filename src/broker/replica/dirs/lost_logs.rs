@@ -92,6 +92,9 @@ impl ReplicaManager {
             if self.dirs.log(&name).is_some() || self.dirs.has_damaged(&name) {
                 continue;
             }
+            if is_only_replica && self.may_have_offline_original((topic.id, index)) {
+                continue;
+            }
             let directory = registration.directory(self.node);
             if directory == Some(EMPTY) && is_only_replica {
                 warn!(partition = %name, data_at_risk = true, "the log of the only replica is still missing after a restart, the partition continues without its records");

@@ -199,7 +199,7 @@ impl TestNode {
 }
 
 /// The directories of partition `t-0` in a log directory, such as `a/t-0` or `b/t-0 future`.
-fn partition_dirs_in(log_dir: &Path) -> Vec<String> {
+pub(super) fn partition_dirs_in(log_dir: &Path) -> Vec<String> {
     let dir = log_dir.file_name().unwrap().display();
     let names = Disk
         .list(log_dir)

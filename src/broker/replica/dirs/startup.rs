@@ -8,6 +8,7 @@ use std::sync::atomic::Ordering;
 use parking_lot::Mutex;
 
 use super::recovery_progress::RecoveryProgressLog;
+use crate::changed_partitions::PartitionKey;
 use crate::manager::ReplicaManager;
 use crate::metadata_updates::assigned_dir;
 use crate::partition::config;
@@ -223,6 +224,11 @@ impl ReplicaManager {
         for (partition_dir, dir) in future_dirs {
             let topic_partition = partition_dir.partition.clone();
             let known = self.find_local_replica(image, &topic_partition, partition_dir.topic_id);
+            let registered = known.filter(|(_, it)| assigned_dir(it, self.node) == Some(dir.id()));
+            if let Some((topic, _)) = registered {
+                let key = (topic.id, topic_partition.partition);
+                self.registered_moves.lock().insert(key);
+            }
             let original = self.dirs.log(&topic_partition);
             let is_there = original
                 .as_ref()
@@ -243,7 +249,7 @@ impl ReplicaManager {
                     continue;
                 }
             };
-            let Some((topic, it)) = known.filter(|_| !is_there) else {
+            let Some((topic, _)) = known.filter(|_| !is_there) else {
                 warn!(partition = %topic_partition, "the future log of this partition is obsolete, deleting it");
                 self.delete_future_log(&topic_partition);
                 continue;
@@ -258,7 +264,7 @@ impl ReplicaManager {
                 resumable_moves.push((topic.id, topic_partition));
                 continue;
             }
-            let is_assigned = assigned_dir(it, self.node) == Some(dir.id());
+            let is_assigned = registered.is_some();
 
             // The metadata names the new directory only after the copy has nearly caught up. The
             // copy can still lack the last records, so it is used only if the original cannot come
@@ -274,6 +280,13 @@ impl ReplicaManager {
             }
         }
         resumable_moves
+    }
+
+    /// Whether the log of a replica may be in an offline directory, although the metadata names the
+    /// target of its move. An empty log there would have a later leader epoch, and so would replace
+    /// the real one when its directory returns.
+    pub(crate) fn may_have_offline_original(&self, key: PartitionKey) -> bool {
+        self.dirs.has_offline() && self.registered_moves.lock().contains(&key)
     }
 
     /// The registration of a log's partition, if a replica is assigned to this node. `topic_id` is

@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use super::moves_test::{TOPIC, TestNode, paths};
+use super::moves_test::{TOPIC, TestNode, partition_dirs_in, paths};
 use crate::fault::PartitionFault;
 use barnabas_base::DirectoryId;
 use barnabas_log::testkit::write_file;
@@ -56,6 +56,26 @@ fn a_future_log_does_not_replace_a_damaged_original() {
     let node = TestNode::start(dir.path(), Some(b), 1);
     assert!(is_offline(&node));
     assert_eq!(node.partition_dirs(), ["a/t-0", "b/t-0 future"]);
+}
+
+#[test]
+fn a_registered_move_waits_for_an_original_in_an_offline_directory() {
+    let dir = TempDir::in_memory();
+    let [_, b] = stop_during_move(dir.path());
+    let mount_point = dir.path().join("a");
+    let unmounted = dir.path().join("unmounted");
+    Disk.rename(&mount_point, &unmounted).unwrap();
+    write_file(&mount_point, b"no directory");
+    let node = TestNode::start(dir.path(), Some(b), 1);
+    assert!(is_offline(&node));
+    assert_eq!(partition_dirs_in(&dir.path().join("b")), ["b/t-0 future"]);
+    drop(node);
+
+    Disk.remove_file(&mount_point).unwrap();
+    Disk.rename(&unmounted, &mount_point).unwrap();
+    let node = TestNode::start(dir.path(), Some(b), 2);
+    node.continue_move();
+    assert_eq!((node.dir_name().as_str(), node.end()), ("b", 5));
 }
 
 #[test]
