@@ -222,6 +222,10 @@ impl ReplicaManager {
     ) -> Vec<(TopicId, TopicPartition)> {
         let mut resumable_moves = Vec::new();
         for (partition_dir, dir) in future_dirs {
+            // The directory may have failed since it was listed.
+            if self.dirs.dir(dir.id()).is_none() {
+                continue;
+            }
             let topic_partition = partition_dir.partition.clone();
             let known = self.find_local_replica(image, &topic_partition, partition_dir.topic_id);
             let registered = known.filter(|(_, it)| assigned_dir(it, self.node) == Some(dir.id()));

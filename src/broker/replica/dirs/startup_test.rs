@@ -79,6 +79,21 @@ fn a_registered_move_waits_for_an_original_in_an_offline_directory() {
 }
 
 #[test]
+fn a_move_is_not_resumed_to_a_directory_that_fails_during_the_start() {
+    let dir = TempDir::in_memory();
+    let [a, b] = stop_during_move(dir.path());
+    // Another log in `b` has a file that cannot be read.
+    let unreadable = dir.path().join("b/u-0/leader-epoch-checkpoint");
+    Disk.create_dir_all(&unreadable).unwrap();
+    let node = TestNode::start(dir.path(), Some(a), 1);
+    assert_eq!(node.manager.dirs().failed(), [b]);
+    node.complete_move();
+    assert_eq!(node.partition_dirs(), ["a/t-0", "b/t-0 future"]);
+    assert_eq!(node.partition().assigned_dir(), Some(a));
+    assert!(!node.partition().is_moving());
+}
+
+#[test]
 fn a_damaged_future_log_is_deleted_and_its_move_can_start_again() {
     let dir = TempDir::in_memory();
     let [a, _] = stop_during_move(dir.path());
