@@ -25,7 +25,7 @@ use barnabas_base::logging::{error, info, warn};
 use barnabas_base::{DirectoryId, TopicPartition};
 use barnabas_log::dirs::log_dir::{LogDir, NewLog};
 use barnabas_log::dirs::relocate::CopyError;
-use barnabas_log::dirs::{DirLookup, LogHandle};
+use barnabas_log::dirs::{Checkpoints, DirLookup, LogHandle};
 use barnabas_log::fault::Fault;
 use barnabas_log::layout;
 use barnabas_log::read::LogReader;
@@ -488,12 +488,17 @@ impl ReplicaManager {
 
         // The log's offsets now belong in the checkpoints of the new directory, and must leave
         // those of the old one. Writing a checkpoint locks each log, so the locks were released
-        // first.
+        // first. The old disk may well be full. Its files then count as outdated until the next
+        // round of checkpoints, and no log with this name is created there meanwhile.
+        let files = Checkpoints {
+            recovery_points: true,
+            log_start_offsets: true,
+            ..Checkpoints::default()
+        };
         for dir in [&promoted.dir, &before] {
-            if let Err(fault) = self.dirs().checkpoint_log_dir(dir) {
-                self.take_dir_offline(dir, fault);
-            }
+            self.write_checkpoints(dir, files);
         }
+        self.background.request_checkpoint();
         match deleted_dir {
             Ok(deleted) => self.delete_dir_later(deleted),
             Err(fault) => self.take_dir_offline(&before, fault),

@@ -790,3 +790,27 @@ fn a_disk_failure_during_a_move_loses_no_records() {
         }
     }
 }
+
+#[test]
+fn a_full_disk_at_any_step_only_delays_a_move() {
+    for after in 0.. {
+        let dir = TempDir::in_memory();
+        let node = TestNode::start(dir.path(), None, 0);
+        node.append(3);
+        let all = batches(&node.partition());
+        sim_disk::start_recording_in(dir.path()).unwrap();
+        sim_disk::fail_after(after, Failure::Full);
+        for _ in 0..2 {
+            let started = node.request_move(&node.path(1));
+            assert!(matches!(started, Ok(()) | Err(DirMoveFault::NotStarted)));
+            node.complete_move();
+            assert!(!node.manager.dirs().has_offline(), "after {after}");
+        }
+        let journal = sim_disk::stop_recording();
+        assert_eq!(node.dir_name(), "b", "after {after}");
+        assert_eq!(batches(&node.partition()), all, "after {after}");
+        if journal.len() <= journal.initial_len() + after {
+            return;
+        }
+    }
+}
