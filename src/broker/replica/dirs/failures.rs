@@ -58,8 +58,16 @@ impl ReplicaManager {
             }
             return;
         }
-        let around = self.dirs.dir_containing(&failure.path);
-        let dir = around.or_else(|| self.dirs.log(topic_partition).map(|log| log.dir));
+        let log_dir = self.dirs.log(topic_partition).map(|log| log.dir);
+
+        // During a move, a partition has files in two directories. If the one with the failure is
+        // offline already, the other must not go offline in its place.
+        let paths = self.dirs.paths().iter();
+        let around = paths.filter(|it| failure.path.starts_with(it));
+        let dir = match around.max_by_key(|it| it.as_os_str().len()) {
+            Some(path) => self.dirs.dirs().into_iter().find(|it| it.path() == path),
+            None => log_dir,
+        };
         if let Some(dir) = dir {
             // If `meta.properties` is still there, the disk works, and somebody has removed the
             // files of this one log.

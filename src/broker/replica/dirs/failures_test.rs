@@ -7,6 +7,7 @@ use crate::fault::PartitionFault;
 use barnabas_log::fault::Fault;
 use barnabas_os::clock;
 use barnabas_os::disk::Disk;
+use barnabas_os::sim_disk::{self, Failure};
 use barnabas_os::testkit::TempDir;
 
 /// Handles the reported failures, as the maintenance does.
@@ -57,4 +58,28 @@ fn missing_files_take_only_their_log_offline_while_its_directory_exists() {
         assert!(partition.is_offline());
         assert_eq!(node.manager.dirs().has_offline(), is_dir_offline);
     }
+}
+
+#[test]
+fn a_late_failure_in_an_offline_directory_leaves_the_directory_of_the_log_online() {
+    let dir = TempDir::in_memory();
+    let node = TestNode::start(dir.path(), None, 0);
+    let target = node.manager.dirs().dirs()[1].clone();
+    node.append(3);
+    node.request_move(&node.path(1)).unwrap();
+
+    // The cancellation of the move fails on the broken disk. Before the maintenance handles that, a
+    // checkpoint fails there too.
+    sim_disk::start_recording_in(dir.path()).unwrap();
+    sim_disk::fail_after(0, Failure::Broken);
+    let partition = node.partition();
+    let replica_move = partition.current_move.lock().take();
+    node.manager.cancel_move(&partition, replica_move);
+    sim_disk::fail_after(0, Failure::Broken);
+    node.manager.checkpoint_high_watermarks(&target);
+    sim_disk::stop_recording();
+    assert!(node.manager.background.has_due_work(clock::now()));
+    handle_failures(&node);
+    assert_eq!(node.manager.dirs().failed(), [target.id()]);
+    assert!(!partition.is_offline());
 }
