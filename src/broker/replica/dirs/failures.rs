@@ -59,6 +59,7 @@ impl ReplicaManager {
             return;
         }
         let log_dir = self.dirs.log(topic_partition).map(|log| log.dir);
+        let has_log = |dir: &LogDir| log_dir.as_ref().is_some_and(|it| it.id() == dir.id());
 
         // During a move, a partition has files in two directories. If the one with the failure is
         // offline already, the other must not go offline in its place.
@@ -66,13 +67,15 @@ impl ReplicaManager {
         let around = paths.filter(|it| failure.path.starts_with(it));
         let dir = match around.max_by_key(|it| it.as_os_str().len()) {
             Some(path) => self.dirs.dirs().into_iter().find(|it| it.path() == path),
-            None => log_dir,
+            None => log_dir.clone(),
         };
         if let Some(dir) = dir {
             // If `meta.properties` is still there, the disk works, and somebody has removed the
-            // files of this one log.
+            // files of this one log. The replica does not depend on those of a future log.
             if failure.kind == FailureKind::MissingFile && dir.is_accessible() {
-                self.take_log_offline(topic_partition);
+                if has_log(&dir) {
+                    self.take_log_offline(topic_partition);
+                }
                 return;
             }
             let fault = Fault::Malformed {

@@ -83,3 +83,18 @@ fn a_late_failure_in_an_offline_directory_leaves_the_directory_of_the_log_online
     assert_eq!(node.manager.dirs().failed(), [target.id()]);
     assert!(!partition.is_offline());
 }
+
+#[test]
+fn a_removed_future_log_leaves_the_original_online() {
+    let dir = TempDir::in_memory();
+    let node = TestNode::start(dir.path(), None, 0);
+    node.append(3);
+    node.request_move(&node.path(1)).unwrap();
+    let path = dir.path().join("b");
+    let mut entries = Disk.list(&path).unwrap().into_iter();
+    let future = entries.find(|it| it.name.ends_with("-future")).unwrap();
+    Disk.remove_dir_all(&path.join(future.name)).unwrap();
+    node.request_move(&node.path(0)).unwrap();
+    handle_failures(&node);
+    assert!(!node.partition().is_offline() && !node.manager.dirs().has_offline());
+}
