@@ -189,18 +189,20 @@ impl ReplicaManager {
             return Err(DirMoveFault::NoReplica);
         }
         let mut moving = partition.current_move.lock();
-        let is_elsewhere = |current: &Arc<ReplicaMove>| current.future_log.dir.id() != dir.id();
-        if moving.as_ref().is_some_and(is_elsewhere) {
+        let leads_there = |current: &Arc<ReplicaMove>| current.future_log.dir.id() == dir.id();
+        let is_under_way = moving.as_ref().is_some_and(leads_there);
+        let needs_copy = !is_under_way && partition.dir().id() != dir.id();
+        if needs_copy && self.dirs().has_offline() {
+            // A future log of this partition may already exist in an offline directory.
+            return Err(DirMoveFault::Offline);
+        }
+        if !is_under_way {
             self.cancel_move(partition, moving.take());
         }
-        if moving.is_some() || partition.dir().id() == dir.id() {
+        if !needs_copy {
             drop(moving);
             self.report_dir_assignment(partition);
             return Ok(());
-        }
-        if self.dirs().has_offline() {
-            // A future log of this partition may already exist in an offline directory.
-            return Err(DirMoveFault::Offline);
         }
         let started = self.create_future_log(partition, dir, &mut moving);
         drop(moving);

@@ -344,6 +344,27 @@ fn the_new_directory_is_reported_only_when_the_copy_has_caught_up() {
 }
 
 #[test]
+fn a_refused_redirection_leaves_the_move_running() {
+    let dir = TempDir::in_memory();
+    let paths = ["a", "b", "c", "offline"].map(|it| dir.path().join(it));
+    let node = TestNode::start_on(&paths, None, 0);
+    node.append(3);
+    assert_eq!(node.request_move(&node.path(1)), Ok(()));
+    node.continue_move();
+    assert_eq!(node.apply_reported_dir(), Some(node.id(1)));
+    let failed = node.manager.dirs().dirs()[3].clone();
+    let path = failed.path().to_owned();
+    node.manager
+        .take_dir_offline(&failed, Fault::Malformed { path, why: "test" });
+
+    assert_eq!(node.request_move(&node.path(2)), Err(DirMoveFault::Offline));
+    assert_eq!(node.request_move(&node.path(1)), Ok(()));
+    node.continue_move();
+    assert_eq!((node.dir_name().as_str(), node.end()), ("b", 3));
+    assert_eq!(node.request_move(&node.path(1)), Ok(()));
+}
+
+#[test]
 fn a_log_without_files_moves_at_once() {
     let dir = TempDir::in_memory();
     let node = TestNode::start(dir.path(), None, 0);
