@@ -160,3 +160,48 @@ impl Drop for RunningCompaction {
         self.manager.compactions.finish(&self.partition);
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use std::iter::once;
+
+    use super::*;
+    use crate::testkit::leader;
+    use barnabas_log::config::LogConfig;
+    use barnabas_os::testkit::TempDir;
+
+    #[test]
+    fn a_log_is_compacted_once_at_a_time_and_returns_to_the_rounds_that_missed_it() {
+        let dir = TempDir::in_memory();
+        let config = LogConfig {
+            compact: true,
+            ..LogConfig::default()
+        };
+        let partition = leader(&dir, config);
+        let queue = CompactionQueue::default();
+        let begin = || {
+            assert!(!queue.postpone_if_busy(partition.key()));
+            queue.add(once(partition.clone()));
+            assert!(queue.pop().is_some());
+        };
+        let is_in_next_round = || !partition.background.cleaning.take_all().is_empty();
+        begin();
+        queue.finish(&partition);
+        assert!(!is_in_next_round());
+
+        begin();
+        assert!(queue.postpone_if_busy(partition.key()));
+        queue.finish(&partition);
+        assert!(is_in_next_round());
+
+        begin();
+        queue.add(once(partition.clone()));
+        assert!(queue.pop().is_none());
+        queue.finish(&partition);
+        assert!(is_in_next_round());
+
+        begin();
+        queue.put_back(&partition);
+        assert!(is_in_next_round() && !queue.postpone_if_busy(partition.key()));
+    }
+}

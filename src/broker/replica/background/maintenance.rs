@@ -315,3 +315,26 @@ async fn sleep_until(at: Option<Instant>) {
         None => std::future::pending().await,
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::dirs::moves_test::{TOPIC, TestNode};
+    use barnabas_os::testkit::TempDir;
+
+    #[test]
+    fn a_retry_applies_the_metadata_again_only_if_a_proof_is_outdated() {
+        let dir = TempDir::in_memory();
+        let manager = TestNode::start_on(&[dir.path().to_owned()], None, 0).manager;
+        for is_outdated in [false, true] {
+            manager
+                .has_outdated_proof
+                .store(is_outdated, Ordering::Release);
+            manager.background.retry_log_creation_at(clock::now());
+            let due = manager.background.take_due_work(clock::now());
+            manager.divide_work(due, &mut DirJobs::default());
+            let reapplied = manager.background.reapplied.take_all();
+            assert_eq!(reapplied.contains(&(TOPIC, 0)), is_outdated);
+        }
+    }
+}

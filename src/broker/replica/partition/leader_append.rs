@@ -373,3 +373,42 @@ impl Partition {
             .unwrap_or(0)
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::dirs::moves_test::{ME, TestNode};
+    use crate::metadata_updates_test::{apply, creation_on, election, topic_id};
+    use barnabas_base::NodeId;
+    use barnabas_os::testkit::TempDir;
+
+    #[tokio::test]
+    async fn an_append_is_refused_if_its_role_has_ended_while_it_waited() {
+        let events: [fn(&TestNode, &Partition); 3] = [
+            |node, _| drop(apply(&node.manager, [election(1, &[NodeId(2)])])),
+            |_, partition| partition.announce_epoch(LeaderEpoch(1)),
+            |_, partition| partition.mark_offline(),
+        ];
+        for event in events {
+            let dir = TempDir::in_memory();
+            let node = TestNode::start_on(&[dir.path().to_owned()], None, 0);
+            apply(&node.manager, creation_on(1, &[ME, NodeId(2)]));
+            let partition = node.manager.partition(topic_id(1), 0).unwrap();
+            let role = partition.check_leader(0).unwrap();
+            event(&node, &partition);
+            let records = barnabas_log::testkit::batch(1, 10);
+            let proof = TransactionVerification::NotRequired;
+            let origin = AppendOrigin::Client;
+            let appended = partition.append_as_leader(role, records, origin, proof, true, None);
+            let Err(LeaderAppendError::Unavailable(fault)) = appended.await else {
+                panic!("the append was not refused");
+            };
+            if partition.is_offline() {
+                assert!(matches!(fault, PartitionFault::Offline));
+            } else {
+                assert!(matches!(fault, PartitionFault::NotLeader));
+            }
+            assert_eq!(partition.reader().log_end_offset(), 0);
+        }
+    }
+}

@@ -156,3 +156,58 @@ impl Partition {
         Ok(slice.read().with_path(self.dir().path())?.into())
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use super::*;
+    use crate::dirs::hanging_test::make_stuck;
+    use crate::testkit::leader;
+    use barnabas_log::config::LogConfig;
+    use barnabas_log::testkit::{coordinator_append, found_slice, marker_batch, producer_batch};
+    use barnabas_os::testkit::TempDir;
+
+    /// A leader whose only closed segment has one aborted record with the timestamp 1000, and its
+    /// marker.
+    fn with_aborted_record(dir: &TempDir) -> Arc<Partition> {
+        let partition = leader(dir, LogConfig::default());
+        let record = producer_batch(7).transactional().records(1);
+        partition.with_log(|log| {
+            for batch in [record, marker_batch(7, false)] {
+                log.append(&batch, coordinator_append(0)).unwrap();
+            }
+            log.roll(2, 0).unwrap();
+        });
+        partition.flush_now().unwrap();
+        partition
+    }
+
+    #[tokio::test]
+    async fn records_are_not_sent_once_their_aborted_transactions_are_deleted() {
+        let dir = TempDir::in_memory();
+        let partition = with_aborted_record(&dir);
+        let located = partition.locate_records(ReadRange::new(0..2, 1000)).await;
+        let slice = found_slice(located.unwrap());
+        let aborted = partition.aborted_transactions(0, &slice).await.unwrap();
+        assert_eq!((aborted.len(), aborted[0].producer_id), (1, 7));
+        partition.delete_records(2).await.unwrap();
+        let aborted = partition.aborted_transactions(0, &slice).await;
+        assert!(matches!(aborted, Err(PartitionFault::OffsetOutOfRange)));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_stuck_disk_fails_only_the_lookups_that_need_a_file() {
+        let dir = TempDir::in_memory();
+        let partition = with_aborted_record(&dir);
+        let locate = |offset| partition.locate_records(ReadRange::new(offset..2, 1000));
+        let deadline = clock::now() + Duration::from_secs(3600);
+        let timestamps = || partition.next_timestamps(&[0, 1], deadline);
+        assert_eq!(timestamps().await, [Some(1000), None]);
+        make_stuck(&partition.dir()).await;
+        assert!(timestamps().await.is_empty());
+        assert!(matches!(locate(0).await, Err(PartitionFault::Offline)));
+        assert!(matches!(locate(2).await, Ok(LookupResult::Empty)));
+        assert!(matches!(locate(3).await, Ok(LookupResult::OutOfRange)));
+    }
+}
