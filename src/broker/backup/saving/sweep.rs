@@ -13,6 +13,7 @@ use tokio::sync::Notify;
 
 use super::rounds::{Findings, Term};
 use super::service::Backup;
+use super::unfinished_topics;
 use crate::catalog::{Catalog, CutName, SortedCuts, first_of_each_writer, have_same_writer};
 use crate::cut::CutId;
 use crate::fault::Fault;
@@ -114,9 +115,10 @@ impl Backup {
         let mut awaited = self.cuts_of_restores(term, &catalog).await?;
         awaited.extend(self.awaited_cut());
         spared.extend(expired.extract_if(.., |it| awaited.contains(it)));
-        let needed = self
-            .cuts_of_unfinished_topics(&expired, &catalog.cuts)
-            .await?;
+        let current_image = || async { Ok(self.tiered.current_metadata().await?.image) };
+        let needed =
+            unfinished_topics::needed_cuts(&expired, &catalog.cuts, &self.archive, current_image)
+                .await?;
         spared.extend(expired.extract_if(.., |it| needed.contains(it)));
         // Cuts are deleted before packs. After a crash in between, the store has unused packs,
         // which the next sweep deletes, but no cut whose packs are gone.
