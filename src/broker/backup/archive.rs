@@ -229,3 +229,73 @@ impl Slice {
         })
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::testkit::{TestBackup, cut, empty_log, topic_id};
+
+    /// Writes a cut as its difference from a base, and returns it.
+    async fn write_with_base(backup: &TestBackup) -> Cut {
+        let [old, new] = [("old", 1), ("new", 2)].map(|(name, id)| empty_log(name, topic_id(id)));
+        let base = cut(1, &[&old]);
+        let mut cut = cut(2, &[&old, &new]);
+        cut.base.objects = BASE_COPIES;
+        for key in cut.base.keys() {
+            let content = compress(&base).await.unwrap();
+            backup.archive.write(key, content, None).await.unwrap();
+        }
+        let difference = Difference::between(&base, &cut);
+        backup.archive.write_difference(&difference).await.unwrap();
+        cut
+    }
+
+    #[tokio::test]
+    async fn a_cut_is_lost_only_with_all_copies_of_its_base() {
+        let backup = TestBackup::new();
+        let cut = write_with_base(&backup).await;
+        let read = || backup.archive.read_cut(cut.name());
+        for damaged in [&b"damaged"[..], b""] {
+            backup.overwrite(&cut.base.key(0), damaged);
+            assert_eq!(read().await.unwrap(), cut);
+        }
+        backup.lose(&cut.base.key(0));
+        assert_eq!(read().await.unwrap(), cut);
+        backup.lose(&cut.base.key(1));
+        let fault = read().await.unwrap_err();
+        assert_eq!(fault.lost_object(), Some(cut.base.key(1).as_str()));
+    }
+
+    #[tokio::test]
+    async fn a_base_is_not_lost_while_the_store_fails_to_return_one_of_its_copies() {
+        for (failing, lost) in [(0, 1), (1, 0)] {
+            let backup = TestBackup::new();
+            let cut = write_with_base(&backup).await;
+            backup.fail_reads_of(&cut.base.key(failing));
+            backup.lose(&cut.base.key(lost));
+            let fault = backup.archive.read_cut(cut.name()).await.unwrap_err();
+            assert!(fault.may_pass(), "{fault}");
+        }
+    }
+
+    #[tokio::test]
+    async fn an_older_cut_stands_in_for_a_damaged_one_but_not_for_a_failed_request() {
+        let backup = TestBackup::new();
+        let archive = &backup.archive;
+        let empty = archive.list_all().await.unwrap();
+        assert_eq!(archive.read_newest(&empty).await.unwrap(), None);
+
+        let older = backup.write_cut(1, &[]).await;
+        let newer = backup.write_cut(2, &[]).await;
+        let newer_key = newer.name().to_string();
+        let catalog = archive.list_all().await.unwrap();
+        let read = || archive.read_newest(&catalog);
+        assert_eq!(read().await.unwrap(), Some(newer));
+        backup.overwrite(&newer_key, b"damaged");
+        assert_eq!(read().await.unwrap().as_ref(), Some(&older));
+        backup.lose(&older.name().to_string());
+        assert!(read().await.unwrap_err().is_loss());
+        backup.fail_reads_of(&newer_key);
+        assert!(read().await.unwrap_err().may_pass());
+    }
+}

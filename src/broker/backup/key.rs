@@ -159,4 +159,15 @@ mod tests {
             Err(Fault::WrongKey { .. })
         ));
     }
+
+    #[test]
+    fn an_object_of_a_later_format_is_neither_damaged_nor_of_another_key() {
+        let mut object = key(TEXT).seal("a", b"secret".to_vec());
+        object.truncate(object.len() - LABEL_BYTES - 4);
+        let label = [VERSION + 1; LABEL_BYTES];
+        object.extend(label);
+        object.extend(crc32c(&label).to_be_bytes());
+        let opened = key(TEXT).open("a", object);
+        assert!(matches!(opened, Err(Fault::LaterFormat(_))));
+    }
 }

@@ -26,6 +26,8 @@ mod fuzz_targets_test;
 mod key;
 pub mod restoring;
 mod saving;
+#[cfg(test)]
+mod testkit;
 
 pub use self::archive::Archive;
 pub use self::fault::Fault;

@@ -603,3 +603,64 @@ fn checked_slice(mut bytes: Vec<u8>, offsets: Range<i64>) -> Result<CheckedSlice
     };
     Ok(CheckedSlice { slice, has_gaps })
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::testkit::batch;
+    use barnabas_protocol::records::build::BatchBuilder;
+
+    fn batches(ranges: &[Range<i64>]) -> Vec<u8> {
+        let built = ranges.iter().map(|it| batch(it.clone()).build().unwrap());
+        built.flatten().collect()
+    }
+
+    /// Checks bytes that were read for the offsets from 10 to 20. Returns the end of the slice and
+    /// whether it has gaps, or else the offset of the damage.
+    fn check(bytes: &[u8]) -> Result<(i64, bool), i64> {
+        match checked_slice(bytes.to_vec(), 10..20) {
+            Ok(CheckedSlice { slice, has_gaps }) => {
+                assert_eq!(slice.offsets.start, 10);
+                Ok((slice.offsets.end, has_gaps))
+            }
+            Err(Fault::Batch(offset)) => Err(offset),
+            Err(fault) => panic!("{fault}"),
+        }
+    }
+
+    #[test]
+    fn a_slice_has_gaps_wherever_compaction_has_removed_records() {
+        assert_eq!(check(&batches(&[10..12, 12..20])), Ok((20, false)));
+        // The start of a log can be inside of a batch.
+        assert_eq!(check(&batches(&[8..11, 11..15])), Ok((15, false)));
+        assert_eq!(check(&batches(&[11..12, 12..15])), Ok((15, true)));
+        assert_eq!(check(&batches(&[10..12, 13..15])), Ok((15, true)));
+        assert_eq!(check(&[]), Ok((20, true)));
+
+        let mut thinned = BatchBuilder::new(10);
+        thinned.append(0, None, Some(b"value"), &[]);
+        thinned.set_last_offset_delta(1);
+        assert_eq!(check(&thinned.build().unwrap()), Ok((12, true)));
+    }
+
+    #[test]
+    fn a_batch_with_a_wrong_checksum_or_base_offset_is_not_saved() {
+        let mut changed = batches(&[10..12, 12..15]);
+        *changed.last_mut().unwrap() ^= 1;
+        assert_eq!(check(&changed), Err(12));
+        assert_eq!(check(&batches(&[10..12, 11..15])), Err(12));
+        assert_eq!(check(&batches(&[10..12, 12..21])), Err(12));
+        assert_eq!(check(&batches(&[5..10, 10..12])), Err(10));
+    }
+
+    #[test]
+    fn a_slice_ends_with_its_last_whole_batch_and_needs_one() {
+        let bytes = batches(&[10..12, 12..15]);
+        let first = batch(10..12).build().unwrap();
+        let cut_short = bytes[..bytes.len() - 1].to_vec();
+        let slice = checked_slice(cut_short, 10..20).unwrap().slice;
+        assert_eq!(slice.offsets, 10..12);
+        assert_eq!(slice.batches, first);
+        assert_eq!(check(&first[..first.len() - 1]), Err(10));
+    }
+}

@@ -84,3 +84,93 @@ async fn cuts_with_sources(
     }
     Ok(found)
 }
+
+#[cfg(test)]
+mod tests {
+    use std::future::ready;
+
+    use super::*;
+    use crate::cut::image_of;
+    use crate::testkit::{TestBackup, empty_log, topic_id};
+    use barnabas_metadata::image::configs::ResourceType;
+    use barnabas_metadata::record::{ConfigRecord, Record, TopicRecord};
+    use barnabas_metadata::restores::options_while_restored;
+
+    /// Writes four cuts with the topic `saved`.
+    async fn write_cuts(backup: &TestBackup) -> Vec<CutName> {
+        let log = empty_log("saved", topic_id(9));
+        let mut names = Vec::new();
+        for number in 0..4 {
+            names.push(backup.write_cut(number, &[&log]).await.name());
+        }
+        names
+    }
+
+    /// An image in which these topics are being restored from the topic `saved` of these cuts.
+    fn restoring(topics: &[(&str, CutName)]) -> Arc<MetadataImage> {
+        let mut records = Vec::<Record>::new();
+        for (&(topic, cut), number) in topics.iter().zip(1..) {
+            records.push(Record::from(TopicRecord {
+                name: topic.into(),
+                topic_id: topic_id(number),
+            }));
+            let options = options_while_restored(source_checksum(cut, "saved"));
+            records.extend(options.map(|(name, value)| {
+                Record::from(ConfigRecord {
+                    resource_type: ResourceType::Topic.code(),
+                    resource_name: topic.to_owned(),
+                    name: name.to_owned(),
+                    value: Some(value),
+                })
+            }));
+        }
+        Arc::new(image_of(&records).unwrap())
+    }
+
+    /// The needed cuts if all but the last have expired.
+    async fn needed(
+        cuts: &[CutName],
+        image: Arc<MetadataImage>,
+        backup: &TestBackup,
+    ) -> Result<Vec<CutName>, Fault> {
+        let current_image = || ready(Ok(image.clone()));
+        let needed = needed_cuts(&cuts[..3], cuts, &backup.archive, current_image);
+        needed.await.map(Vec::from_iter)
+    }
+
+    #[tokio::test]
+    async fn the_cut_of_a_topic_that_keeps_its_name_is_found_without_a_download() {
+        let backup = TestBackup::new();
+        let cuts = write_cuts(&backup).await;
+        backup.fail_reads_of(&cuts[0].to_string());
+        let image = restoring(&[("saved", cuts[1])]);
+        assert_eq!(needed(&cuts, image, &backup).await.unwrap(), [cuts[1]]);
+        assert_eq!(needed(&cuts, restoring(&[]), &backup).await.unwrap(), []);
+    }
+
+    #[tokio::test]
+    async fn the_search_for_the_cut_of_a_renamed_topic_skips_only_damaged_cuts() {
+        let backup = TestBackup::new();
+        let cuts = write_cuts(&backup).await;
+        let image = restoring(&[("renamed", cuts[2])]);
+        backup.overwrite(&cuts[0].to_string(), b"damaged");
+        let found = needed(&cuts, image.clone(), &backup).await;
+        assert_eq!(found.unwrap(), [cuts[2]]);
+        backup.fail_reads_of(&cuts[1].to_string());
+        assert!(needed(&cuts, image, &backup).await.unwrap_err().may_pass());
+    }
+
+    #[tokio::test]
+    async fn a_restore_that_begins_during_the_search_keeps_its_cut_too() {
+        let backup = TestBackup::new();
+        let cuts = write_cuts(&backup).await;
+        let topics = [("first", cuts[2]), ("second", cuts[0])];
+        let mut begun = 0;
+        let current_image = || {
+            begun = topics.len().min(begun + 1);
+            ready(Ok(restoring(&topics[..begun])))
+        };
+        let needed = needed_cuts(&cuts[..3], &cuts, &backup.archive, current_image);
+        assert_eq!(needed.await.unwrap(), [cuts[0], cuts[2]].into());
+    }
+}
