@@ -183,7 +183,13 @@ impl CheckpointFile {
 mod tests {
     use super::*;
     use crate::cut::SavedLog;
+    use crate::restoring::check_late_start;
     use crate::restoring::download::LostRange;
+    use crate::testkit::{self, TestBackup, batch, empty_log, topic_id};
+    use barnabas_base::LeaderEpoch;
+    use barnabas_config::BrokerConfig;
+    use barnabas_metadata::restores::Restore;
+    use barnabas_os::testkit::TempDir;
 
     /// Continues after an attempt that has read a log from 10 up to 50, and lost 20 to 29. The log
     /// ended at 48 then.
@@ -231,5 +237,47 @@ mod tests {
         assert_eq!(state(&resumed(40)), (None, 40, 1));
         assert_eq!(state(&resumed(15)), (None, 15, 0));
         assert_eq!(state(&resumed(0)), (None, 10, 0));
+    }
+
+    #[tokio::test]
+    async fn a_late_broker_starts_unless_it_has_loaded_what_the_restore_has_left_out() {
+        let backup = TestBackup::new();
+        let mut log = empty_log("t", topic_id(1));
+        let first = backup.append(&mut log, batch(0..10)).await;
+        let second = backup.append(&mut log, batch(10..20)).await;
+        let mut cut = testkit::cut(1, &[&log]);
+        let mut checkpoint = Checkpoint::at_start(String::new(), &Selection::new(&cut, None));
+        checkpoint.logs[0].read_end = 10;
+
+        let dir = TempDir::new();
+        let file = CheckpointFile::in_dir(dir.path());
+        let option = ("log.dirs".to_owned(), dir.path().display().to_string());
+        let (config, _) = BrokerConfig::from_properties(&[option]).unwrap();
+        let restore = Restore {
+            cut: cut.name().to_string(),
+            epoch: LeaderEpoch(1),
+            metadata_offset: 0,
+            is_rehearsal: false,
+            outage_ms: 0..1,
+        };
+        let start = || check_late_start(&backup.archive, &restore, &config);
+
+        cut.lost_objects = vec![first];
+        backup.archive.write_cut(&cut).await.unwrap();
+        start().await.unwrap();
+        file.write(&checkpoint).await.unwrap();
+        assert!(matches!(start().await, Err(Fault::LoadedLostObject(_))));
+        assert_eq!(file.read().await.as_ref(), Some(&checkpoint));
+
+        cut.lost_objects = vec![second];
+        backup.archive.write_cut(&cut).await.unwrap();
+        start().await.unwrap();
+        assert_eq!(file.read().await, None);
+
+        // The cut has expired.
+        file.write(&checkpoint).await.unwrap();
+        backup.lose(&restore.cut);
+        start().await.unwrap();
+        assert_eq!(file.read().await, None);
     }
 }

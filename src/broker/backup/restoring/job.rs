@@ -152,3 +152,59 @@ impl Job {
         let _ = archive.objects.delete(vec![self.name().to_string()]).await;
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::testkit::TestBackup;
+
+    /// A job that founds generation 1.
+    fn job(node: u8, attempt: i32) -> Job {
+        let mut job = Job {
+            id: Uuid([node; 16]),
+            node: NodeId(node.into()),
+            attempt,
+            ..Job::default()
+        };
+        job.cut.id.generation = 1;
+        job
+    }
+
+    #[tokio::test]
+    async fn the_first_job_of_an_attempt_wins_until_a_later_attempt_replaces_it() {
+        let backup = TestBackup::new();
+        let archive = &backup.archive;
+        backup.write_cut(1, &[]).await;
+        let first = job(1, 0);
+        first.record(archive).await.unwrap();
+        first.record(archive).await.unwrap();
+        let refused = job(2, 0).record(archive).await;
+        assert!(matches!(refused, Err(Fault::OtherRestore(NodeId(1)))));
+        assert_eq!(Job::pending(archive).await.unwrap().as_ref(), Some(&first));
+
+        job(2, 1).record(archive).await.unwrap();
+        let replaced = first.check_is_last(archive, Patience::Brief).await;
+        assert!(matches!(replaced, Err(Fault::OtherRestore(NodeId(2)))));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_damaged_or_withdrawn_job_is_gone_but_not_one_that_the_store_fails_to_return() {
+        let backup = TestBackup::new();
+        let archive = &backup.archive;
+        backup.write_cut(1, &[]).await;
+        let job = job(1, 0);
+        let check = || job.check_is_last(archive, Patience::Brief);
+        let key = job.name().to_string();
+        backup.overwrite(&key, b"damaged");
+        assert!(matches!(check().await, Err(Fault::JobIsGone)));
+        assert_eq!(Job::pending(archive).await.unwrap(), None);
+
+        job.withdraw(archive).await;
+        assert!(matches!(check().await, Err(Fault::JobIsGone)));
+
+        job.record(archive).await.unwrap();
+        backup.fail_reads_of(&key);
+        assert!(check().await.unwrap_err().may_pass());
+        assert!(Job::pending(archive).await.unwrap_err().may_pass());
+    }
+}

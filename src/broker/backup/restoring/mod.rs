@@ -20,12 +20,16 @@ mod directories;
 mod download;
 mod founding;
 pub mod groups;
+#[cfg(test)]
+mod groups_test;
 pub(crate) mod job;
 mod loading;
 mod markers;
 mod patience;
 mod plan;
 mod reading;
+#[cfg(test)]
+mod reading_test;
 mod segment_list;
 mod segments;
 pub mod topic;
