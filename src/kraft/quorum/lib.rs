@@ -57,12 +57,16 @@ mod view;
 
 #[cfg(test)]
 mod crash_test;
+#[cfg(test)]
+mod fetches_test;
 #[cfg(any(test, feature = "sim"))]
 pub mod inspection;
 #[cfg(test)]
 mod quorum_test;
 #[cfg(test)]
 mod takeover_test;
+#[cfg(test)]
+mod testkit;
 #[cfg(test)]
 mod voters_test;
 

@@ -331,6 +331,7 @@ mod tests {
         ConfigRecord, FeatureLevelRecord, NoOpRecord, RemoveTopicRecord, TopicRecord,
     };
     use barnabas_metadata::version::{METADATA_VERSION, MetadataVersion};
+    use barnabas_protocol::records::build::BatchBuilder;
 
     /// Applies each record as if a batch with it were committed.
     fn apply_records<const N: usize>(loader: &mut MetadataLoader, records: [Record; N]) {
@@ -486,5 +487,62 @@ mod tests {
         let removed = update.changes.removed_topics.into_keys();
         assert!(removed.eq([topic_id(1), topic_id(3)]));
         assert!(update.changes.configs.contains(&Resource::topic("b")));
+    }
+
+    /// A batch at offset 7 with a NoOpRecord and a record with this value.
+    fn batch_with_value(value: &[u8]) -> Vec<u8> {
+        let no_op = Record::from(NoOpRecord::default()).encode(MetadataVersion::NEWEST);
+        let mut batch = BatchBuilder::new(7);
+        batch.append(0, None, Some(&no_op), &[]);
+        batch.append(0, None, Some(value), &[]);
+        batch.build().unwrap()
+    }
+
+    #[test]
+    fn a_record_of_a_newer_release_is_explained_by_the_level_that_has_brought_it() {
+        // A value begins with the frame version, the record type and its version.
+        let unknown = batch_with_value(&[1, 120, 0, 0]);
+        let mut loader = MetadataLoader::new(ImagePublisher::new());
+        let Err(Fault::Unsupported { place, cause }) = loader.replay_batches(&[&unknown]) else {
+            panic!("the record is not reported as unsupported");
+        };
+        assert!(place.contains("from offset 8 on"), "{place}");
+        assert!(matches!(cause, Unsupported::Record(_)), "{cause}");
+
+        replay(&mut loader, &feature_records(&[("share.version", 99)]));
+        let Err(Fault::Unsupported { cause, .. }) = loader.replay_batches(&[&unknown]) else {
+            panic!("the record is not reported as unsupported");
+        };
+        let levels = vec![("share.version".to_owned(), 99)];
+        assert_eq!(cause, Unsupported::Levels(levels));
+    }
+
+    #[test]
+    fn a_malformed_record_is_reported_with_its_offset_and_nothing_is_published() {
+        let value = topic_record("t", 1).encode(MetadataVersion::NEWEST);
+        let batch = batch_with_value(&value[..5]);
+        let publisher = ImagePublisher::new();
+        let images = publisher.subscribe();
+        let mut loader = MetadataLoader::new(publisher);
+        let replayed = loader.replay_batches(&[&batch]);
+        assert!(matches!(replayed, Err(Fault::Record { offset: 8, .. })));
+        assert!(!images.has_changed().unwrap());
+    }
+
+    #[test]
+    fn a_batch_that_the_snapshot_covers_is_skipped() {
+        let batch = batch_with_value(&topic_record("t", 1).encode(MetadataVersion::NEWEST));
+        for (end_offset, is_applied) in [(7, true), (9, false), (10, false)] {
+            let mut loader = MetadataLoader::new(ImagePublisher::new());
+            let id = SnapshotId {
+                end_offset,
+                epoch: 1,
+            };
+            let content = SnapshotContent::default();
+            loader.load_snapshot(id, &content).unwrap();
+            loader.replay_batches(&[&batch]).unwrap();
+            assert_eq!(loader.image.topics.topic_id("t").is_some(), is_applied);
+            assert_eq!(loader.position().id.end_offset, end_offset.max(9));
+        }
     }
 }

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use barnabas_base::{DirectoryId, LeaderEpoch, NodeId, Uuid};
+use barnabas_base::{LeaderEpoch, NodeId, Uuid};
 use barnabas_metadata::bootstrap::feature_records;
 use barnabas_metadata::image::MetadataImage;
 use barnabas_metadata::image::configs::Resource;
@@ -20,6 +20,7 @@ use barnabas_os::clock;
 use barnabas_os::disk::Disk;
 use barnabas_os::tasks::Tasks;
 use barnabas_os::testkit::TempDir;
+use barnabas_protocol::error::ErrorCode;
 use barnabas_protocol::records::batch::Batches;
 use barnabas_protocol::records::control::ControlRecord;
 use barnabas_protocol::records::record::Records;
@@ -30,6 +31,7 @@ use super::raft::journal::QuorumJournal;
 use super::shared::LeaderAndEpoch;
 use super::storage::control;
 use super::storage::{open, snapshot};
+use super::testkit::settings;
 use super::{Fault, Quorum, Retention, Settings};
 
 /// A running quorum with a single voter.
@@ -38,10 +40,6 @@ struct TestNode {
     journal: QuorumJournal,
     epoch: LeaderEpoch,
     tasks: Tasks,
-}
-
-fn settings(dir: &Path) -> Settings {
-    Settings::single_voter(NodeId(1), DirectoryId(Uuid::ONE), dir.to_owned())
 }
 
 /// Settings with frequent snapshots, small segments and no retention limits.
@@ -179,6 +177,33 @@ async fn a_new_node_leads_at_once_and_keeps_what_it_acknowledged() {
         read_file(dir.path(), "quorum-state"),
         r#"{"clusterId":"","leaderId":1,"leaderEpoch":2,"votedId":-1,"appliedOffset":0,"currentVoters":[{"voterId":1}],"data_version":0}"#
     );
+}
+
+#[tokio::test]
+async fn a_leader_counts_the_records_that_it_appends() {
+    let dir = TempDir::new();
+    let mut node = TestNode::start(dir.path()).await;
+    node.commit(&[option_record("a", 1), option_record("b", 2)])
+        .await;
+    let counts = node.quorum.counts();
+    // The first record is the LeaderChange.
+    assert_eq!((counts.appended_records, counts.fetched_records), (3, 0));
+    node.stop().await;
+}
+
+#[tokio::test]
+async fn an_append_of_over_48_mib_is_refused_and_takes_no_offsets() {
+    let dir = TempDir::new();
+    let mut node = TestNode::start(dir.path()).await;
+    let records = vec![option_record("a", "x".repeat(1 << 20)); 48];
+    let refused = node.journal.append(&records, false).await;
+    assert_eq!(
+        refused,
+        Err(NotAppended::Refused(ErrorCode::PolicyViolation))
+    );
+    node.set_option("a", 1).await;
+    assert_eq!(*node.quorum.high_watermark().borrow(), 2);
+    node.stop().await;
 }
 
 /// Starts a node on a copy of a metadata log directory that Apache Kafka wrote.

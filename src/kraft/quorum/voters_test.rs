@@ -36,6 +36,7 @@ use super::storage::control;
 use super::storage::members::Member;
 use super::storage::snapshot::{self, SnapshotContent, SnapshotHeader, SnapshotId};
 use super::storage::voter_state::VoterFile;
+use super::testkit::{batches, snapshot_id, write_snapshot};
 use super::{Quorum, Settings};
 
 /// Passes requests between the running voters of one process.
@@ -625,4 +626,99 @@ async fn a_voter_keeps_committed_batches_whatever_a_request_contains() {
     }
     voters.stop(1).await;
     assert_eq!(read_log(dir.path(), 1), first_append().batches);
+}
+
+#[tokio::test]
+async fn a_follower_counts_each_received_record_once() {
+    let dir = TempDir::new();
+    let voters = LocalTransport::default();
+    voters.start_first_voter(dir.path(), 0, 0).await;
+    voters.append_to_first_voter(first_append()).await.unwrap();
+    voters.commit_first_batches().await;
+    let counts = voters.running.lock()[&1].counts();
+    assert_eq!((counts.fetched_records, counts.appended_records), (2, 0));
+    voters.stop(1).await;
+}
+
+#[tokio::test]
+async fn a_voter_does_not_vote_in_the_name_of_another_directory() {
+    let dir = TempDir::new();
+    let voters = LocalTransport::default();
+    voters.start_first_voter(dir.path(), 0, 0).await;
+    voters.commit_first_batches().await;
+    let mut request = GrantVoteRequest {
+        vote: VoteState::in_epoch(2),
+        last: second_batch(),
+        header: header(),
+        ..Default::default()
+    };
+    request.vote.voted = 3;
+    request.header.receiver_directory = Uuid([7; 16]);
+    let sent = voters.send_to_first_voter(VoterRequest::Vote(request).encode());
+    let refusal = sent.await.unwrap_err();
+    assert!(refusal.contains("another metadata directory"), "{refusal}");
+    voters.stop(1).await;
+}
+
+/// A request of leader 2 in a single fragment.
+fn only_fragment(epoch: i32, request: &VoterRequest) -> FragmentRequest {
+    let bytes = request.encode();
+    FragmentRequest {
+        vote: VoteState {
+            epoch,
+            ..first_append().vote
+        },
+        size: bytes.len().try_into().unwrap(),
+        checksum: crc32c(&bytes).into(),
+        bytes,
+        ..Default::default()
+    }
+}
+
+#[tokio::test]
+async fn fragments_must_add_up_to_an_intact_request_of_a_leader() {
+    let dir = TempDir::new();
+    let voters = LocalTransport::default();
+    voters.start_first_voter(dir.path(), 0, 0).await;
+    let intact = only_fragment(1, &VoterRequest::Append(first_append()));
+    let nested = only_fragment(1, &VoterRequest::Fragment(intact.clone()));
+    let mut corrupt = intact;
+    corrupt.checksum ^= 1;
+    for (fragment, reason) in [(corrupt, "checksum"), (nested, "never sent in fragments")] {
+        let sent = voters.send_to_first_voter(VoterRequest::Fragment(fragment).encode());
+        let refusal = sent.await.unwrap_err();
+        assert!(refusal.contains(reason), "{refusal}");
+    }
+    assert!(read_log(dir.path(), 1).is_empty());
+    voters.stop(1).await;
+}
+
+#[tokio::test]
+async fn the_snapshot_of_a_replaced_leader_is_not_stored() {
+    let dir = TempDir::new();
+    let voters = LocalTransport::default();
+    voters.start_first_voter(dir.path(), 0, 0).await;
+    voters.commit_first_batches().await;
+    let mut successor = committed_append();
+    successor.vote.epoch = 3;
+    successor.vote.leader = 3;
+    successor.before = second_batch();
+    successor.batches = batches(2, &[3]).into();
+    voters.append_to_first_voter(successor).await.unwrap();
+
+    let file = fs::read(write_snapshot(dir.path(), snapshot_id(10, 1))).unwrap();
+    let install = VoterRequest::Install(InstallSnapshotRequest {
+        vote: first_append().vote,
+        last: EntryPosition {
+            index: 9,
+            epoch: 1,
+            end_offset: 10,
+        },
+        file: file.into(),
+        ..Default::default()
+    });
+    let response = voters.send_to_first_voter(install.encode()).await.unwrap();
+    assert_eq!(decode_response::<VoteState>(&response).unwrap().epoch, 3);
+    assert_eq!(voters.running.lock()[&1].newest_snapshot().unwrap(), None);
+    voters.stop(1).await;
 }

@@ -5,5 +5,7 @@
 //! - `observer_log`: that log on a broker
 
 pub(super) mod fetcher;
+#[cfg(test)]
+mod fetcher_test;
 pub(super) mod log_copy;
 pub(super) mod observer_log;

@@ -194,3 +194,38 @@ impl CopyReader {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use std::fs;
+
+    use super::*;
+    use crate::testkit::{batches, snapshot_id, write_segment, write_snapshot};
+    use barnabas_os::testkit::TempDir;
+
+    #[test]
+    fn an_older_snapshot_and_the_log_stand_in_for_a_damaged_snapshot() {
+        let dir = TempDir::new();
+        write_snapshot(dir.path(), snapshot_id(2, 1));
+        let newest = write_snapshot(dir.path(), snapshot_id(4, 2));
+        write_segment(dir.path(), 2, &batches(2, &[1, 2, 3]));
+        fs::write(newest, b"damaged").unwrap();
+        let copy = MetadataCopy::read(Disk, dir.path()).unwrap();
+        assert_eq!(copy.end, snapshot_id(5, 3));
+        assert_eq!(copy.committed_offset, 2);
+        assert_eq!(copy.damage.len(), 1);
+        assert!(copy.damage[0].contains("4-0000000002.checkpoint"));
+    }
+
+    #[test]
+    fn a_copy_ends_at_its_first_gap() {
+        let dir = TempDir::new();
+        write_segment(dir.path(), 0, &batches(0, &[1, 1]));
+        write_segment(dir.path(), 3, &batches(3, &[2]));
+        write_segment(dir.path(), 4, &batches(4, &[2]));
+        let copy = MetadataCopy::read(Disk, dir.path()).unwrap();
+        assert_eq!(copy.end, snapshot_id(2, 1));
+        assert_eq!(copy.damage.len(), 1);
+        assert!(copy.damage[0].contains("from offset 2 to 3 are missing"));
+    }
+}

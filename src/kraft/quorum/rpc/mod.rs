@@ -10,6 +10,8 @@
 pub(super) mod connections;
 pub(super) mod fragments;
 mod kafka;
+#[cfg(test)]
+mod kafka_test;
 pub(super) mod peers;
 pub(super) mod rejection;
 pub(super) mod wire;

@@ -33,6 +33,8 @@ pub(super) mod control;
 pub(super) mod eligibility;
 pub(super) mod flusher;
 pub(super) mod log;
+#[cfg(test)]
+mod log_test;
 pub(super) mod members;
 pub(super) mod open;
 pub(super) mod origin;

@@ -42,3 +42,36 @@ fn count_records(batch: &Batch<'_>) -> Option<i64> {
         .iter()
         .try_fold(0, |count, record| record.ok().map(|_| count + 1))
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::testkit::batches;
+    use barnabas_protocol::records::build::BatchBuilder;
+
+    #[test]
+    fn batches_must_continue_the_log_in_ascending_epochs_up_to_that_of_the_leader() {
+        let count = |start, epochs| {
+            let bytes = batches(start, epochs);
+            check_batches(&bytes, 5, 2..=4).ok().map(|it| it.0.len())
+        };
+        assert_eq!(count(5, &[2, 2, 4]), Some(3));
+        assert_eq!(count(4, &[2]), None);
+        assert_eq!(count(6, &[2]), None);
+        assert_eq!(count(5, &[1]), None);
+        assert_eq!(count(5, &[5]), None);
+        assert_eq!(count(5, &[3, 2]), None);
+    }
+
+    #[test]
+    fn a_batch_must_have_a_record_for_each_of_its_offsets() {
+        let mut batch = BatchBuilder::new(0).leader_epoch(1);
+        batch.append(0, None, Some(b"value"), &[]);
+        batch.set_last_offset_delta(1);
+        let bytes = batch.build().unwrap();
+        assert_eq!(
+            check_batches(&bytes, 0, 1..=1).err(),
+            Some("the records of a batch do not match its header")
+        );
+    }
+}
