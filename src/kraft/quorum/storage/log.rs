@@ -183,11 +183,14 @@ impl MetadataLog {
         is_newest: bool,
     ) -> Result<(), Fault> {
         let MetadataSegment { file, path, .. } = segment;
-        let next = scan::find_valid_batch(file, position, self.next_batch());
+        let expected = self.next_batch();
+        let next = scan::find_valid_batch(file, position, expected);
         let Some(next) = next.context("read", path)? else {
             return Ok(());
         };
-        if is_newest && scan::has_unwritten_sector(file, position, next).context("read", path)? {
+        if is_newest
+            && scan::has_unwritten_sector(file, position, expected, next).context("read", path)?
+        {
             warn!(path = %path.display(), position, next, "truncating an incomplete append at the end of the metadata log");
             return Ok(());
         }

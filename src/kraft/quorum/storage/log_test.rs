@@ -108,3 +108,12 @@ fn a_log_that_has_lost_committed_records_counts_as_catching_up_from_then_on() {
     assert_eq!(reopen(), (true, 2));
     assert_eq!(reopen(), (true, 2));
 }
+
+#[test]
+fn the_leading_zeros_of_a_base_offset_are_no_unwritten_sector() {
+    for start in 504..=512 {
+        let mut bytes = batches_of_sizes(&[start, 300, 300]);
+        bytes[start + 100] ^= 1;
+        assert_refused(TempDir::new().path(), &bytes, start);
+    }
+}

@@ -113,11 +113,19 @@ pub(crate) fn find_valid_batch(
     Ok(None)
 }
 
-/// Returns whether a sector between an invalid batch at `position` and the next valid batch was
-/// never written: it contains only zeros, at least from `position` on.
-pub(crate) fn has_unwritten_sector(file: &File, position: u64, next: u64) -> io::Result<bool> {
+/// Returns whether a sector between the invalid batch at `position`, which should be the `expected`
+/// one, and the next valid batch was never written: it contains only zeros, at least from
+/// `position` on.
+pub(crate) fn has_unwritten_sector(
+    file: &File,
+    position: u64,
+    expected: ExpectedBatch,
+    next: u64,
+) -> io::Result<bool> {
     let mut window = FileWindow::new(file)?;
-    let mut at = position;
+    // The high bytes of the base offset are zeros in an intact batch too. A sector that has no
+    // other bytes of the batch proves nothing, so the search begins behind them.
+    let mut at = position + u64::from(expected.offset.leading_zeros() / u8::BITS);
     // Batches start with zeros, so a valid one may seem to start inside an unwritten sector.
     while let end = (at / SECTOR + 1) * SECTOR
         && end < next + OFFSET_BYTES
