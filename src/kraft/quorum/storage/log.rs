@@ -110,11 +110,7 @@ impl MetadataLog {
         log.end_offset = offsets.first().copied().unwrap_or(0);
         // Raft indexes count from 0 until `set_log_start` receives the actual log start.
         for (at, offset) in offsets.iter().enumerate() {
-            let is_newest = at + 1 == offsets.len();
-            // A segment with a torn tail is the end of the log. Later segment files may exist, but
-            // must not contain batches.
-            if !log.load_segment(*offset, is_newest)? {
-                log.delete_empty_segments(&offsets[at + 1..])?;
+            if !log.load_segment(*offset, &offsets[at + 1..])? {
                 break;
             }
         }
@@ -145,8 +141,9 @@ impl MetadataLog {
         Ok(files.iter().filter_map(offset).collect())
     }
 
-    /// Loads a segment. Returns `false` if its invalid tail was truncated: no segment may follow.
-    fn load_segment(&mut self, base_offset: i64, is_newest: bool) -> Result<bool, Fault> {
+    /// Loads a segment. Returns `false` if it had a torn tail, which is the end of the log: that
+    /// tail and the segments with the `later` base offsets are then gone.
+    fn load_segment(&mut self, base_offset: i64, later: &[i64]) -> Result<bool, Fault> {
         let mut segment = MetadataSegment::open(self.config.disk, &self.config.dir, base_offset)?;
         let file = Arc::clone(&segment.file);
         let expected = self.next_batch();
@@ -158,7 +155,10 @@ impl MetadataLog {
         let valid = valid.context("read", &segment.path)?;
         let whole = file.len().context("read", &segment.path)?;
         if valid < whole {
-            self.check_tail(&segment, valid, is_newest)?;
+            // Both steps may refuse the log. The damaged bytes must then still be there, because
+            // they may be the only copy of acknowledged records.
+            self.check_tail(&segment, valid, later.is_empty())?;
+            self.delete_empty_segments(&segment, later)?;
             segment.truncate(valid)?;
         }
         segment.repair_indexes()?;
@@ -202,20 +202,24 @@ impl MetadataLog {
         })
     }
 
-    /// Deletes the segments after a truncated one; returns an error if one has a valid batch.
-    fn delete_empty_segments(&self, segment_offsets: &[i64]) -> Result<(), Fault> {
-        let truncated = self.segments.last().expect("one was truncated");
-        for offset in segment_offsets {
+    /// Deletes the segments after a `torn` one. If one of them has a valid batch, this deletes none
+    /// and returns an error.
+    fn delete_empty_segments(&self, torn: &MetadataSegment, later: &[i64]) -> Result<(), Fault> {
+        let mut empty = Vec::new();
+        for offset in later {
             let segment = MetadataSegment::open(self.config.disk, &self.config.dir, *offset)?;
             let next = scan::find_valid_batch(&segment.file, 0, self.next_batch());
             if let Some(next) = next.context("read", &segment.path)? {
                 return Err(Fault::Damaged {
-                    path: truncated.path.clone(),
-                    position: truncated.size,
+                    path: torn.path.clone(),
+                    position: torn.size,
                     next_path: segment.path,
                     next,
                 });
             }
+            empty.push(segment);
+        }
+        for segment in empty {
             segment.delete(self.config.disk)?;
         }
         Ok(())

@@ -117,3 +117,12 @@ fn the_leading_zeros_of_a_base_offset_are_no_unwritten_sector() {
         assert_refused(TempDir::new().path(), &bytes, start);
     }
 }
+
+#[test]
+fn a_damaged_end_of_an_older_segment_is_refused_without_being_truncated() {
+    let dir = TempDir::new();
+    let mut bytes = batches_of_sizes(&[300, 300]);
+    bytes[400] ^= 1;
+    write_segment(dir.path(), 2, &batches(2, &[1]));
+    assert_refused(dir.path(), &bytes, 300);
+}
