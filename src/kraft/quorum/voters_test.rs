@@ -36,7 +36,7 @@ use super::storage::control;
 use super::storage::members::Member;
 use super::storage::snapshot::{self, SnapshotContent, SnapshotHeader, SnapshotId};
 use super::storage::voter_state::VoterFile;
-use super::testkit::{batches, snapshot_id, write_snapshot};
+use super::testkit::{batches, open_shared, settings, snapshot_id, write_snapshot};
 use super::{Quorum, Settings};
 
 /// Passes requests between the running voters of one process.
@@ -720,5 +720,39 @@ async fn the_snapshot_of_a_replaced_leader_is_not_stored() {
     let response = voters.send_to_first_voter(install.encode()).await.unwrap();
     assert_eq!(decode_response::<VoteState>(&response).unwrap().epoch, 3);
     assert_eq!(voters.running.lock()[&1].newest_snapshot().unwrap(), None);
+    voters.stop(1).await;
+}
+
+#[tokio::test]
+async fn a_node_that_responds_at_the_addresses_of_two_voters_counts_once() {
+    let dir = TempDir::new();
+    let shared = open_shared(&settings(dir.path()));
+    let peers = Peers::new(Arc::new(SentHeaders::default()), shared);
+    let directory = Uuid([7; 16]);
+    peers.record_directory(NodeId(2), directory);
+    peers.check_unique(NodeId(2), directory).unwrap();
+    peers.check_unique(NodeId(3), Uuid([8; 16])).unwrap();
+    let refusal = peers.check_unique(NodeId(3), directory).unwrap_err();
+    assert!(refusal.to_string().contains("controller 2"), "{refusal}");
+
+    // The oldest releases send no directory.
+    peers.record_directory(NodeId(4), Uuid::ZERO);
+    peers.check_unique(NodeId(3), Uuid::ZERO).unwrap();
+}
+
+#[tokio::test]
+async fn a_single_voter_reports_a_leader_of_an_earlier_release_that_counts_it_as_a_voter() {
+    let dir = TempDir::new();
+    let started = Quorum::start(settings(dir.path()), Disk, &Tasks::new(), None).await;
+    let voters = LocalTransport::default();
+    voters.running.lock().insert(1, Arc::new(started.unwrap()));
+    voters.wait_for_leader().await;
+    for (listed, rival) in [(vec![2, 3], None), (vec![1, 2, 3], Some(NodeId(2)))] {
+        let mut request = first_append();
+        request.header = header();
+        request.header.voters = listed;
+        voters.refusal_of(request).await;
+        assert_eq!(voters.running.lock()[&1].rival_leader(), rival);
+    }
     voters.stop(1).await;
 }

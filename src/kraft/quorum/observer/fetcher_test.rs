@@ -1,4 +1,4 @@
-//! Tests of a broker that follows the metadata log of controllers which run Apache Kafka.
+//! Tests of a node that follows the metadata log of controllers which run Apache Kafka.
 
 use std::fs;
 use std::path::Path;
@@ -11,8 +11,9 @@ use kafka_protocol::messages::fetch_response::{
 };
 use kafka_protocol::messages::fetch_snapshot_response::{PartitionSnapshot, TopicSnapshot};
 use kafka_protocol::messages::{
-    FetchRequest, FetchResponse, FetchSnapshotRequest, FetchSnapshotResponse,
+    FetchRequest, FetchResponse, FetchSnapshotRequest, FetchSnapshotResponse, VoteRequest,
 };
+use kafka_protocol::protocol::Request;
 
 use crate::storage::snapshot::SnapshotId;
 use crate::testkit::{
@@ -55,9 +56,13 @@ async fn wait_for_fault(broker: Quorum) -> Arc<Fault> {
     broker.stop().await.unwrap_err()
 }
 
-/// A broker and its only controller, with the fetch that waits for a response.
+fn read_log(dir: &Path) -> Vec<u8> {
+    fs::read(dir.join(PARTITION_DIR).join("00000000000000000000.log")).unwrap()
+}
+
+/// A node and the only voter, with the fetch that waits for a response.
 struct Story {
-    broker: Quorum,
+    node: Quorum,
     controllers: KafkaControllers,
     fetch: Option<Received<FetchRequest>>,
     dir: TempDir,
@@ -71,7 +76,20 @@ impl Story {
     async fn with(controllers: KafkaControllers) -> Self {
         let dir = TempDir::new();
         Self {
-            broker: start(settings(dir.path(), &controllers)).await,
+            node: start(settings(dir.path(), &controllers)).await,
+            controllers,
+            fetch: None,
+            dir,
+        }
+    }
+
+    /// The node is a controller that is no voter.
+    async fn of_controller(controllers: KafkaControllers) -> Self {
+        let dir = TempDir::new();
+        let mut settings = settings(dir.path(), &controllers);
+        settings.is_controller = true;
+        Self {
+            node: start(settings).await,
             controllers,
             fetch: None,
             dir,
@@ -105,7 +123,7 @@ impl Story {
     }
 
     fn applied_offset(&self) -> i64 {
-        self.broker.image().borrow().end_offset
+        self.node.image().borrow().end_offset
     }
 }
 
@@ -154,12 +172,9 @@ async fn a_broker_applies_only_committed_records_and_truncates_what_a_new_leader
     story.respond(records(1, &[2, 9], 3)).await;
     assert_eq!(story.log_end().await, (3, 9));
     assert_eq!(story.applied_offset(), 3);
-    assert_eq!(story.broker.counts().fetched_records, 7);
-    story.broker.stop().await.unwrap();
-
-    let dir = story.dir.path().join(PARTITION_DIR);
-    let log = fs::read(dir.join("00000000000000000000.log")).unwrap();
-    assert_eq!(log, batches(0, &[1, 2, 9]));
+    assert_eq!(story.node.counts().fetched_records, 7);
+    story.node.stop().await.unwrap();
+    assert_eq!(read_log(story.dir.path()), batches(0, &[1, 2, 9]));
 }
 
 #[tokio::test]
@@ -168,8 +183,8 @@ async fn a_broker_stops_if_a_truncation_would_remove_applied_records_or_nothing(
         let mut story = Story::begin().await;
         story.respond(records(0, &[1, 1, 1], 2)).await;
         story.respond(diverging(1, end_offset)).await;
-        let shared = story.broker.shared.clone();
-        let fault = wait_for_fault(story.broker).await;
+        let shared = story.node.shared.clone();
+        let fault = wait_for_fault(story.node).await;
         assert!(
             matches!(*fault, Fault::Diverged { offset, applied: 2 } if offset == end_offset),
             "{fault}"
@@ -201,7 +216,7 @@ async fn a_snapshot_is_installed_only_from_parts_that_follow_each_other() {
         story.respond(snapshot(older)).await;
         assert_eq!(story.log_end().await, (40, 7));
     }
-    story.broker.stop().await.unwrap();
+    story.node.stop().await.unwrap();
 }
 
 #[tokio::test]
@@ -212,8 +227,8 @@ async fn a_broker_stores_nothing_of_a_cluster_with_unsupported_levels() {
     let versions = kafka_versions(18).with_finalized_features(vec![level]);
     let mut story = Story::with(KafkaControllers::with_versions(1, &versions)).await;
     story.respond(records(0, &[1], 1)).await;
-    let shared = story.broker.shared.clone();
-    let fault = wait_for_fault(story.broker).await;
+    let shared = story.node.shared.clone();
+    let fault = wait_for_fault(story.node).await;
     assert!(matches!(*fault, Fault::Unsupported { .. }), "{fault}");
     assert_eq!(shared.log.lock().end_offset(), 0);
 }
@@ -224,14 +239,14 @@ async fn another_cluster_id_stops_a_broker_only_before_its_first_fetch() {
     let refusal = FetchResponse::default().with_error_code(code);
     let mut story = Story::begin().await;
     story.respond(refusal.clone()).await;
-    let fault = wait_for_fault(story.broker).await;
+    let fault = wait_for_fault(story.node).await;
     assert!(matches!(*fault, Fault::OtherCluster { .. }), "{fault}");
 
     let mut story = Story::begin().await;
     story.respond(records(0, &[1], 1)).await;
     story.respond(refusal).await;
     assert_eq!(story.log_end().await, (1, 1));
-    story.broker.stop().await.unwrap();
+    story.node.stop().await.unwrap();
 }
 
 #[tokio::test]
@@ -241,7 +256,49 @@ async fn the_id_of_the_broker_is_where_the_version_of_the_fetch_has_it() {
         let mut story = Story::with(controllers).await;
         let fetch = story.respond(records(0, &[1], 1)).await;
         assert_eq!((fetch.replica_id.0, fetch.replica_state.replica_id.0), ids);
-        story.broker.stop().await.unwrap();
+        story.node.stop().await.unwrap();
+    }
+}
+
+#[tokio::test]
+async fn a_controller_continues_behind_uncommitted_records_only_with_the_same_leader() {
+    let mut story = Story::of_controller(KafkaControllers::start(1)).await;
+    story.respond(records(0, &[1, 1, 1], 1)).await;
+    assert_eq!(story.log_end().await, (3, 1));
+    story.respond(diverging(1, 2)).await;
+    assert_eq!(story.log_end().await, (1, 1));
+
+    // A new leader reports no high watermark until its first commit.
+    story.respond(records(1, &[1, 9], -1)).await;
+    assert_eq!(story.log_end().await, (3, 9));
+    assert!(story.applied_offset() <= 1);
+    story.respond(records(3, &[9], 4)).await;
+    let mut image = story.node.image();
+    let applied = clock::timeout(TIMEOUT, image.wait_for(|it| it.end_offset == 4)).await;
+    drop(applied.expect("the records are applied").unwrap());
+    story.node.stop().await.unwrap();
+    assert_eq!(read_log(story.dir.path()), batches(0, &[1, 1, 9, 9]));
+}
+
+#[tokio::test]
+async fn a_controller_stores_nothing_from_an_earlier_release_or_a_leader_with_its_own_id() {
+    let mut of_namesake = records(0, &[1], 1);
+    let partition = &mut of_namesake.responses[0].partitions[0];
+    partition.current_leader.leader_id = 1.into();
+    // Barnabas does not list Vote, and an earlier release does not describe its Raft log either.
+    let mut earlier_release = kafka_versions(18);
+    let apis = &mut earlier_release.api_keys;
+    apis.retain(|it| it.api_key != VoteRequest::KEY);
+    for (versions, response) in [
+        (kafka_versions(18), of_namesake),
+        (earlier_release, records(0, &[1], 1)),
+    ] {
+        let controllers = KafkaControllers::with_versions(1, &versions);
+        let mut story = Story::of_controller(controllers).await;
+        story.respond(response).await;
+        assert_eq!(story.log_end().await, (0, 0));
+        story.node.stop().await.unwrap();
+        assert!(read_log(story.dir.path()).is_empty());
     }
 }
 

@@ -366,6 +366,7 @@ mod tests {
     use barnabas_base::Uuid;
     use barnabas_metadata::record::{ConfigRecord, NoOpRecord};
     use barnabas_os::testkit::TempDir;
+    use barnabas_protocol::records::build::BatchBuilder;
 
     fn snapshot_header(kraft_version: i16, from_records: bool) -> SnapshotHeader {
         SnapshotHeader {
@@ -459,5 +460,33 @@ mod tests {
         remove(Disk, dir.path(), id).unwrap();
         assert_eq!(last_timestamp(Disk, dir.path(), id), None);
         assert!(list(Disk, dir.path()).unwrap().is_empty());
+    }
+
+    #[test]
+    fn a_snapshot_is_rejected_for_a_batch_after_its_footer_or_a_record_that_cannot_be_read() {
+        let dir = TempDir::new();
+        let header = snapshot_header(0, false);
+        let path = write(Disk, dir.path(), snapshot_id(5), &header, &[], 1).unwrap();
+        let intact = Disk.read(&path).unwrap();
+        let with_value = |value: Option<&[u8]>| {
+            let mut batch = BatchBuilder::new(0);
+            batch.append(0, None, value, &[]);
+            batch.build().unwrap()
+        };
+        let no_op = Record::from(NoOpRecord::default()).encode(MetadataVersion::NEWEST);
+        let followed = [intact.clone(), with_value(Some(&no_op))].concat();
+        assert_eq!(parse(&followed).err(), Some("a batch follows the footer"));
+
+        let rejection =
+            |value: Option<&[u8]>| parse(&[with_value(value), intact.clone()].concat()).err();
+        assert_eq!(rejection(Some(&no_op)), None);
+        assert_eq!(
+            rejection(Some(&no_op[..2])),
+            Some("a record cannot be read")
+        );
+        assert_eq!(rejection(None), Some("a record cannot be read"));
+        // A value begins with the frame version, the record type and its version.
+        let newer = rejection(Some(&[1, 120, 0, 0]));
+        assert_eq!(newer, Some("a record is of a newer release of Kafka"));
     }
 }
