@@ -13,6 +13,7 @@ use barnabas_protocol::error::ErrorCode::{
     ConcurrentTransactions, CoordinatorLoadInProgress, InvalidProducerIdMapping, InvalidTxnState,
     ProducerFenced, TransactionAbortable,
 };
+use barnabas_protocol::messages::txn_markers::OpenTransaction;
 use barnabas_state_machine::request::Request;
 use barnabas_state_machine::testkit::{ReplayableMachine, Scenario};
 
@@ -152,6 +153,26 @@ impl Story {
     fn state(&mut self) -> Option<&'static str> {
         self.asks(DescribeTransaction("x".into()))
             .map(|it| it.state.name())
+    }
+
+    /// Reports that some log has this epoch.
+    fn finds_in_a_log(&mut self, logged: ProducerEpoch) -> Result<(), ErrorCode> {
+        let transactional_id = "x".into();
+        self.asks(RaiseEpoch {
+            transactional_id,
+            logged,
+        })
+    }
+
+    /// Whether the coordinator may still end a transaction that is open in this partition.
+    fn will_end(&mut self, producer: ProducerEpoch, partition: i32) -> bool {
+        let open = OpenTransaction {
+            producer_id: producer.id.0,
+            epoch: producer.epoch,
+            topic: "t".into(),
+            partition,
+        };
+        self.asks(FindKnown([open].into())) == [0]
     }
 
     fn skips_to_last_epoch(&mut self) -> ProducerEpoch {
@@ -448,5 +469,119 @@ fn a_damaged_record_is_refused_or_survives_a_round_trip() {
                 Ok(Some(read))
             );
         }
+    }
+}
+
+#[test]
+fn a_repeated_decision_writes_no_record() {
+    for version in 1..=2 {
+        let (mut story, ann) = story(version);
+        story.adds(ann, 0, ByProducer).unwrap();
+        let next = story.ends(ann, COMMIT).unwrap();
+        story.marks();
+        story.take_records();
+        assert_eq!(story.ends(ann, COMMIT), Ok(next));
+        assert!(story.take_records().is_empty());
+        story.reloads();
+    }
+}
+
+#[test]
+fn an_earlier_producer_does_not_get_the_new_id_after_a_timeout_in_the_last_epoch() {
+    let (mut story, zombie) = story(2);
+    let last = story.skips_to_last_epoch();
+    story.adds(last, 0, ByLeader).unwrap();
+    story.sleeps(secs(40));
+    story.marks();
+    for earlier in [zombie, with_epoch(last, LAST_EPOCH - 1)] {
+        assert_eq!(story.ends(earlier, ABORT), Err(ProducerFenced));
+        assert_eq!(story.ends(earlier, COMMIT), Err(ProducerFenced));
+    }
+    let reserved = with_epoch(last, i16::MAX);
+    assert_eq!(story.adds(reserved, 0, ByLeader), Err(ProducerFenced));
+    assert_ne!(story.ends(last, ABORT).unwrap().id, last.id);
+    assert_eq!(story.ends(zombie, ABORT), Err(InvalidProducerIdMapping));
+    assert_eq!(story.inits(Some(zombie)), Err(ProducerFenced));
+    story.reloads();
+}
+
+#[test]
+fn epochs_are_skipped_only_if_a_log_has_a_higher_one_of_the_same_producer() {
+    let (mut story, ann) = story(2);
+    let stranger = ProducerEpoch {
+        id: ProducerId(99),
+        epoch: 7,
+    };
+    story.take_records();
+    for logged in [with_epoch(ann, -1), ann, stranger] {
+        assert_eq!(story.finds_in_a_log(logged), Ok(()));
+    }
+    assert!(story.take_records().is_empty());
+    assert_eq!(story.finds_in_a_log(with_epoch(ann, 1)), Ok(()));
+    assert_eq!(story.inits(Some(ann)), Err(ProducerFenced));
+    assert_eq!(story.inits(None), Ok(with_epoch(ann, 1002)));
+
+    assert_eq!(story.finds_in_a_log(with_epoch(ann, i16::MAX)), Ok(()));
+    let new = story.inits(None).unwrap();
+    assert!(new.id != ann.id && new.epoch == 0);
+    story.reloads();
+}
+
+#[test]
+fn a_higher_epoch_in_a_log_aborts_an_open_transaction_and_waits_for_a_decided_one() {
+    let (mut story, ann) = story(2);
+    story.adds(ann, 0, ByLeader).unwrap();
+    let next = story.ends(ann, COMMIT).unwrap();
+    let logged = with_epoch(ann, 5);
+    assert_eq!(story.finds_in_a_log(logged), Err(ConcurrentTransactions));
+    let marker = story.marks().marker;
+    assert_eq!((marker.commit, marker.producer), (COMMIT, next));
+
+    story.adds(next, 0, ByLeader).unwrap();
+    assert_eq!(story.finds_in_a_log(logged), Ok(()));
+    let marker = story.marks().marker;
+    assert_eq!((marker.commit, marker.producer.epoch), (ABORT, 1006));
+    assert_eq!(story.ends(next, COMMIT), Err(ProducerFenced));
+    story.reloads();
+}
+
+#[test]
+fn only_a_loaded_transaction_may_have_partitions_that_are_not_recorded() {
+    let (mut story, ann) = story(2);
+    story.adds(ann, 0, ByLeader).unwrap();
+    let stranger = ProducerEpoch {
+        id: ProducerId(99),
+        ..ann
+    };
+    assert!(story.will_end(ann, 0));
+    assert!(!story.will_end(ann, 1) && !story.will_end(stranger, 0));
+    story.reloads();
+    let by_epoch = [0, 1, 2].map(|epoch| story.will_end(with_epoch(ann, epoch), 1));
+    assert_eq!(by_epoch, [true, true, false]);
+    story.ends(ann, COMMIT).unwrap();
+    assert!(story.will_end(ann, 0) && !story.will_end(with_epoch(ann, 1), 1));
+}
+
+#[test]
+fn a_producer_whose_transaction_was_lost_is_fenced_but_with_version_1_only_after_its_timeout() {
+    for version in 1..=2 {
+        let (mut story, first) = story(version);
+        story.adds(first, 0, ByProducer).unwrap();
+        let ann = story.ends(first, COMMIT).unwrap();
+        story.marks();
+        story.take_records();
+        // This coordinator has seen the decision, so it has lost nothing.
+        assert!(!story.will_end(ann, 0));
+        story.reloads();
+        assert!(!story.will_end(with_epoch(ann, 7), 0));
+        if version == 1 {
+            story.sleeps(secs(24));
+            assert!(story.will_end(ann, 0));
+            story.sleeps(secs(1));
+        }
+        assert!(story.take_records().is_empty());
+        assert!(!story.will_end(ann, 0));
+        assert_eq!(story.adds(ann, 0, ByProducer), Err(ProducerFenced));
+        story.reloads();
     }
 }
