@@ -38,6 +38,8 @@ mod lost_offsets;
 mod lost_offsets_test;
 mod machine;
 mod mirrored_offsets;
+#[cfg(test)]
+mod mirrored_offsets_test;
 pub mod modern;
 mod offsets;
 #[cfg(test)]
@@ -49,9 +51,13 @@ mod refusal_test;
 pub mod requests;
 mod restored_offsets;
 #[cfg(test)]
+mod restored_offsets_test;
+#[cfg(test)]
 pub(super) mod scenario;
 mod share;
 mod skips;
+#[cfg(test)]
+mod skips_test;
 mod state;
 pub mod streams;
 mod streams_schemas;
