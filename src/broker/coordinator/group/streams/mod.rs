@@ -24,6 +24,8 @@
 mod admission;
 mod assign;
 mod checks;
+#[cfg(test)]
+mod checks_test;
 mod describe;
 mod endpoints;
 mod heartbeat;

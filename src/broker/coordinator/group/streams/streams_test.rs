@@ -3,9 +3,12 @@
 use std::time::Duration;
 
 use super::testkit::{heartbeat, join, owning, streams_group};
+use crate::group::machine::JournalEntry;
+use crate::group::records::GroupRecord;
+use crate::group::requests::EndSession;
 use crate::group::scenario::{GroupScenario, arc, secs};
 use barnabas_protocol::error::ErrorCode;
-use barnabas_protocol::messages::streams::Endpoint;
+use barnabas_protocol::messages::streams::{Endpoint, KeyValue, TaskOffset};
 use barnabas_protocol::messages::streams_heartbeat::StreamsGroupHeartbeatRequest as Request;
 
 /// A group at epoch 3 in which `a` must revoke the tasks 2 and 3 for `b`.
@@ -14,6 +17,15 @@ fn group_in_handover(options: &[(&str, &str)]) -> GroupScenario {
     assert_eq!(group.beats(join("a")), "2 [0, 1, 2, 3] []");
     assert!(group.beats(join("b")).starts_with("3 []"));
     group
+}
+
+/// The same request from the static member `i` in the process `p`.
+fn with_instance(request: Request) -> Request {
+    Request {
+        instance_id: Some(arc("i")),
+        process_id: Some(arc("p")),
+        ..request
+    }
 }
 
 #[test]
@@ -152,11 +164,6 @@ fn an_older_epoch_commits_only_tasks_that_the_member_has_had_since_then() {
 
 #[test]
 fn a_static_member_returns_without_a_rebalance() {
-    let with_instance = |request| Request {
-        instance_id: Some(arc("i")),
-        process_id: Some(arc("p")),
-        ..request
-    };
     let mut group = streams_group(&[("group.streams.max.size", "1")]);
     group.beats(with_instance(join("a")));
     assert_eq!(group.beats(join("x")), "GROUP_MAX_SIZE_REACHED");
@@ -258,4 +265,159 @@ fn the_history_has_the_member_that_kept_its_tasks() {
     group.beats(heartbeat("b", 3));
     assert_eq!(group.late_members(), ["a 4s"]);
     assert_eq!(group.rebalances()[0].end, Some((secs(4), 3)));
+}
+
+#[test]
+fn a_returning_static_member_causes_a_rebalance_only_if_the_assignor_could_notice() {
+    let epoch_after = |change: fn(&mut Request)| {
+        let mut group = streams_group(&[]);
+        group.beats(with_instance(join("a")));
+        group.beats(with_instance(heartbeat("a", -2)));
+        let mut returning = with_instance(join("b"));
+        change(&mut returning);
+        group.exchanges(returning).unwrap().member_epoch
+    };
+    assert_eq!(
+        epoch_after(|it| it.user_endpoint = Some(Endpoint::default())),
+        2
+    );
+    assert_eq!(epoch_after(|it| it.rebalance_timeout_ms = 5), 2);
+    assert_eq!(epoch_after(|it| it.process_id = Some(arc("other"))), 3);
+    assert_eq!(epoch_after(|it| it.rack_id = Some(arc("other"))), 3);
+    assert_eq!(
+        epoch_after(|it| it.client_tags = Some(vec![KeyValue::default()])),
+        3
+    );
+}
+
+#[test]
+fn every_change_of_a_dynamic_member_causes_a_rebalance() {
+    let mut group = streams_group(&[]);
+    group.beats(join("a"));
+    let mut moved = heartbeat("a", 2);
+    moved.user_endpoint = Some(Endpoint::default());
+    assert_eq!(group.beats(moved), "3");
+    assert_eq!(group.beats(heartbeat("a", 3)), "3");
+    let member = group.streams_description().members.remove(0);
+    assert_eq!(member.user_endpoint, Some(Endpoint::default()));
+}
+
+#[test]
+fn a_static_member_cannot_take_the_id_of_another_member() {
+    let mut group = streams_group(&[]);
+    group.beats(with_instance(join("a")));
+    group.beats(join("b"));
+    group.beats(with_instance(heartbeat("a", -2)));
+    group.new_records();
+    assert_eq!(group.beats(with_instance(join("b"))), "INVALID_REQUEST");
+    let mut with_unknown_instance = heartbeat("b", 3);
+    with_unknown_instance.instance_id = Some(arc("j"));
+    assert_eq!(group.beats(with_unknown_instance), "UNKNOWN_MEMBER_ID");
+    assert_eq!(group.new_records(), []);
+    assert_eq!(group.beats(with_instance(join("a"))), "3 [0, 1] []");
+}
+
+#[test]
+fn a_member_with_an_older_topology_is_told_so_and_one_with_another_is_refused() {
+    let join_with = |member, epoch, source| {
+        let mut request = join(member);
+        let topology = request.topology.as_mut().unwrap();
+        topology.epoch = epoch;
+        topology.subtopologies[0].source_topics = vec![arc(source)];
+        request
+    };
+    let mut group = streams_group(&[]);
+    assert_eq!(group.beats(join_with("a", 1, "t")), "2 [0, 1, 2, 3] []");
+    assert_eq!(group.beats(join_with("b", 1, "u")), "INVALID_REQUEST");
+    assert_eq!(group.beats(join_with("b", 2, "u")), "INVALID_REQUEST");
+    assert_eq!(group.beats(join_with("b", 0, "u")), "3 [] [] !0");
+    assert_eq!(group.beats(heartbeat("b", 3)), "3 !0");
+}
+
+#[test]
+fn a_member_cannot_own_a_task_that_the_topology_lacks() {
+    let mut group = streams_group(&[]);
+    group.beats(join("a"));
+    let mut of_other_subtopology = owning("a", 2, &[0], &[]);
+    of_other_subtopology.active_tasks.as_mut().unwrap()[0].subtopology_id = arc("1");
+    for request in [
+        of_other_subtopology,
+        owning("a", 2, &[4], &[]),
+        owning("a", 2, &[], &[-1]),
+    ] {
+        assert_eq!(group.beats(request), "INVALID_REQUEST");
+    }
+    assert_eq!(group.beats(owning("a", 2, &[0, 1, 2, 3], &[])), "2");
+}
+
+#[test]
+fn only_the_changelog_offsets_of_existing_tasks_are_kept() {
+    let offset = |subtopology, partition| TaskOffset {
+        subtopology_id: arc(subtopology),
+        partition,
+        offset: 50,
+    };
+    let mut group = streams_group(&[]);
+    let mut first = join("a");
+    first.task_offsets = Some(vec![offset("0", 3), offset("0", 4), offset("1", 0)]);
+    group.beats(first);
+    let mut second = heartbeat("a", 2);
+    second.task_end_offsets = Some(vec![offset("0", -1), offset("0", 0)]);
+    group.beats(second);
+    group.beats(heartbeat("a", 2));
+    let member = group.streams_description().members.remove(0);
+    assert_eq!(member.task_offsets, [offset("0", 3)]);
+    assert_eq!(member.task_end_offsets, [offset("0", 0)]);
+}
+
+#[test]
+fn a_member_in_a_state_of_a_later_release_must_rejoin() {
+    let mut group = streams_group(&[]);
+    group.beats(join("a"));
+    let mut record = group.new_records().pop().unwrap();
+    let GroupRecord::StreamsGroupCurrentMemberAssignment(_, Some(value)) = &mut record else {
+        panic!("{record:?}");
+    };
+    value.state = 9;
+    group.scenario.appends(vec![JournalEntry::Record(record)]);
+    for request in [heartbeat("a", 2), owning("a", 2, &[0], &[])] {
+        assert_eq!(group.beats(request), "FENCED_MEMBER_EPOCH");
+    }
+    assert_eq!(group.beats(join("a")), "2 [0, 1, 2, 3] []");
+    assert_eq!(group.listed_groups(), ["g streams Stable"]);
+}
+
+#[test]
+fn members_learn_that_an_endpoint_has_gone_with_its_session() {
+    let mut group = streams_group(&[]);
+    let mut first = join("a");
+    first.user_endpoint = Some(Endpoint::default());
+    group.beats(first);
+    let joined = group.exchanges(join("b")).unwrap();
+    group.requests(EndSession {
+        group: arc("g"),
+        member: arc("a"),
+    });
+    let mut informed = heartbeat("b", 3);
+    informed.endpoint_information_epoch = joined.endpoint_information_epoch;
+    let response = group.exchanges(informed).unwrap();
+    assert_eq!(response.member_epoch, 4);
+    assert_eq!(response.partitions_by_user_endpoint, Some(Vec::new()));
+}
+
+#[test]
+fn only_members_and_transactions_commit_while_the_group_has_members() {
+    let mut group = streams_group(&[]);
+    group.beats(join("a"));
+    assert_eq!(group.commits("", -1, 7), Err(ErrorCode::UnknownMemberId));
+    assert_eq!(group.commits("b", 2, 7), Err(ErrorCode::UnknownMemberId));
+    let mut of_old_version = group.commit_request("a", 2, 7);
+    of_old_version.supports_member_epochs = false;
+    assert_eq!(
+        group.requests(of_old_version),
+        Err(ErrorCode::UnsupportedVersion)
+    );
+    group.commits_in_transaction(5, 7);
+    group.ends_transaction(5, true);
+    assert_eq!(group.committed_offset(), 7);
 }

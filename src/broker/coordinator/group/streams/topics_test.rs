@@ -93,3 +93,20 @@ fn loops_unwritten_topics_and_too_many_tasks_are_refused() {
     assert!(outcome(vec![part(&[], &[], &[])]).starts_with("No source topics found"));
     assert!(outcome(vec![part(&["u"], &[], &[]); 500]).contains("at most 250000"));
 }
+
+#[test]
+fn a_join_of_repartition_topics_has_their_fixed_count_or_else_the_largest() {
+    let join_of = |first, second| {
+        let join = joined(part(&[], &[("r", first), ("s", second)], &[]));
+        outcome(vec![
+            part(&["t"], &[], &["r"]),
+            join,
+            part(&["u"], &[], &["s"]),
+        ])
+    };
+    assert_eq!(join_of(0, 0), "r=600 s=600");
+    assert_eq!(join_of(7, 0), "r=7 s=7");
+    assert_eq!(join_of(7, 7), "r=7 s=7");
+    let unequal = join_of(7, 8);
+    assert!(unequal.ends_with("partitions: [{r=7, s=8}]"), "{unequal}");
+}
