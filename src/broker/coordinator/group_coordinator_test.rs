@@ -132,3 +132,15 @@ async fn a_refused_commit_changes_nothing_for_others() {
     let now = node.groups.shards.shards.lock()[&key].clone();
     assert!(now.machine.same_channel(&shard.machine));
 }
+
+#[tokio::test]
+async fn a_group_id_that_no_record_could_hold_is_refused() {
+    let node = TestGroupNode::start(&[]);
+    for (length, code) in [
+        (KEY_STRING_BYTES_MAX, ErrorCode::UnknownMemberId),
+        (KEY_STRING_BYTES_MAX + 1, ErrorCode::InvalidGroupId),
+    ] {
+        let request = heartbeat(&"g".repeat(length));
+        assert_eq!(node.groups.heartbeat(request).await, Err(code));
+    }
+}

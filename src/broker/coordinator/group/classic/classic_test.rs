@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use crate::group::machine::JournalEntry;
 use crate::group::records::GroupRecord;
 use crate::group::requests::SyncGroup;
 use crate::group::scenario::{
@@ -645,7 +646,7 @@ fn a_loaded_group_above_the_size_limit_rebalances() {
     it.stable_group(3);
     let records = it.new_records().into_iter();
     let mut smaller = group_shard(&[("group.max.size", "2")]);
-    let entries = records.map(crate::group::machine::JournalEntry::Record);
+    let entries = records.map(JournalEntry::Record);
     smaller.scenario.appends(entries.collect());
     smaller.reloads();
     assert_eq!(smaller.state(), "PreparingRebalance");
@@ -790,4 +791,66 @@ fn member_metadata_is_described_only_while_the_group_is_stable() {
     it.group = arc("other");
     let refused = it.group_description().unwrap_err();
     assert_eq!(refused.code, GroupIdNotFound);
+}
+
+#[test]
+fn a_member_cannot_rejoin_with_protocols_that_the_others_lack() {
+    let (mut it, members) = stable_group(2);
+    it.join_options.protocols = vec![("mine", "1")];
+    let refused = it.joins_at_once(&members[1]);
+    assert_eq!(
+        (refused.error, &refused.member),
+        (InconsistentGroupProtocol, &members[1])
+    );
+    assert_eq!((it.state(), it.member_count()), ("Stable", 2));
+}
+
+#[test]
+fn a_loaded_member_without_a_rebalance_timeout_has_its_session_timeout_to_rejoin() {
+    let (mut it, members) = stable_group(2);
+    let mut record = it.new_records().pop().unwrap();
+    let GroupRecord::GroupMetadata(_, Some(value)) = &mut record else {
+        panic!("{record:?}");
+    };
+    // Version 0 of the record has no such field.
+    for member in &mut value.members {
+        member.rebalance_timeout = -1;
+    }
+    it.scenario.appends(vec![JournalEntry::Record(record)]);
+    it.reloads();
+    it.leaves(&members[1], None).unwrap();
+    it.sleeps(secs(9));
+    assert_eq!(it.heartbeats(&members[0], 1), Err(RebalanceInProgress));
+    it.sleeps(secs(1));
+    assert_eq!(it.heartbeats(&members[0], 1), Err(UnknownMemberId));
+}
+
+/// A group that has just begun to rebalance. Its only member is static, has this rebalance timeout,
+/// and does not rejoin.
+fn group_with_absent_static_member(rebalance: Duration) -> GroupScenario {
+    let mut it = new_group();
+    let options = JoinOptions {
+        session: secs(600),
+        rebalance,
+        ..static_member("i")
+    };
+    let (leaving, _) = it.joins_as_new_member();
+    let away = it.joins_with("", &options);
+    it.sleeps(secs(6));
+    let away = it.join_result(away).unwrap().member;
+    it.sync_all(&[away, leaving.clone()]);
+    it.leaves(&leaving, None).unwrap();
+    it
+}
+
+#[test]
+fn a_rebalance_of_absent_static_members_goes_on_until_a_member_joins() {
+    let mut it = group_with_absent_static_member(secs(5));
+    it.sleeps(secs(12));
+    assert_eq!((it.state(), it.generation()), ("PreparingRebalance", 1));
+    let (new, request_id) = it.joins_as_new_member();
+    it.sleeps(secs(3));
+    let joined = it.join_result(request_id).unwrap();
+    assert_eq!((joined.generation, joined.members.len()), (2, 2));
+    assert_eq!(joined.leader, new);
 }

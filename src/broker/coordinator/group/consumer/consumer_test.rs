@@ -3,7 +3,8 @@
 use std::sync::Arc;
 
 use super::testkit::{group_with_topic, heartbeat_request, join_request, parse_assignment};
-use crate::group::records::GroupRecord;
+use crate::group::machine::JournalEntry;
+use crate::group::records::{ConsumerGroupPartitionMetadataValue, GroupKey, GroupRecord};
 use crate::group::requests::ConsumerHeartbeat;
 use crate::group::scenario::{GroupScenario, arc, secs};
 use barnabas_protocol::error::ErrorCode::{
@@ -689,4 +690,50 @@ fn a_simple_group_becomes_a_consumer_group_and_keeps_its_offsets() {
     group.reloads();
     assert_eq!(group.committed_offset(), 7);
     assert_eq!(group.state_and_epoch(), "Stable 1");
+}
+
+#[test]
+fn a_member_in_a_state_of_a_later_release_must_rejoin() {
+    let mut group = group_of(&["ann"]);
+    let mut record = group.new_records().pop().unwrap();
+    let GroupRecord::ConsumerGroupCurrentMemberAssignment(_, Some(value)) = &mut record else {
+        panic!("{record:?}");
+    };
+    value.state = 9;
+    group.scenario.appends(vec![JournalEntry::Record(record)]);
+    assert_eq!(group.consumer_heartbeats("ann", 1), "FENCED_MEMBER_EPOCH");
+    assert_eq!(group.reports_owned("ann", 1, "t:0"), "FENCED_MEMBER_EPOCH");
+    assert_eq!(group.joins_consumer("ann", &["t"]), "1 = t:0,1,2,3");
+    assert_eq!(group.state_and_epoch(), "Stable 1");
+}
+
+#[test]
+fn the_topic_metadata_that_kafka_4_0_has_stored_is_deleted_once() {
+    let record =
+        |value| GroupRecord::ConsumerGroupPartitionMetadata(GroupKey { group: arc("g") }, value);
+    let mut group = group_of(&["ann"]);
+    let stored = record(Some(ConsumerGroupPartitionMetadataValue::default()));
+    group.scenario.appends(vec![JournalEntry::Record(stored)]);
+    group.reloads();
+    group.joins_consumer("bob", &["t"]);
+    assert!(group.new_records().contains(&record(None)));
+    group.joins_consumer("cat", &["t"]);
+    assert!(!group.new_records().contains(&record(None)));
+}
+
+#[test]
+fn the_options_may_name_an_assignor_by_its_java_class() {
+    for (class, offered, other) in [
+        ("Range", "range", "uniform"),
+        ("Uniform", "uniform", "range"),
+    ] {
+        let class = format!("org.apache.kafka.coordinator.group.assignor.{class}Assignor");
+        let mut group = group_with_topic(&[("group.consumer.assignors", &class)]);
+        let join_with = |assignor| ConsumerHeartbeat {
+            assignor: Some(arc(assignor)),
+            ..join_request("ann", &["t"])
+        };
+        assert_eq!(group.refusal_of(join_with(other)).0, UnsupportedAssignor);
+        assert_eq!(group.sends_heartbeat(join_with(offered)), "1 = t:0,1,2,3");
+    }
 }

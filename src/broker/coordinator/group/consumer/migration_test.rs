@@ -15,8 +15,9 @@ use crate::group::scenario::{
 use barnabas_protocol::codec;
 use barnabas_protocol::error::ErrorCode;
 use barnabas_protocol::error::ErrorCode::{
-    GroupIdNotFound, IllegalGeneration, InconsistentGroupProtocol, InvalidRequest,
-    MemberIdRequired, None as NoError, RebalanceInProgress, UnknownMemberId, UnknownServerError,
+    FencedInstanceId, GroupIdNotFound, IllegalGeneration, InconsistentGroupProtocol,
+    InvalidRequest, MemberIdRequired, None as NoError, RebalanceInProgress, UnknownMemberId,
+    UnknownServerError,
 };
 use barnabas_protocol::subscription::{Assignment, NamedPartitions, Subscription};
 use barnabas_state_machine::RequestId;
@@ -642,4 +643,102 @@ fn a_disabled_migration_keeps_classic_members_out_from_the_level_of_kafka_4_4() 
         group.joins_consumer("new", &["t"]);
         assert_eq!(group.requests(classic_join("", "")).error, error);
     }
+}
+
+#[test]
+fn a_classic_group_that_is_too_large_or_has_unreadable_subscriptions_is_not_converted() {
+    for (size, reason) in [(3, "maximum size."), (2, "protocol is malformed.")] {
+        let mut group = group_with_topic(&[NO_INITIAL_DELAY, ("group.consumer.max.size", "2")]);
+        // The metadata of these members is no subscription.
+        let members = group.stable_group(size);
+        let (code, words) = group.refusal_of(join_request("new", &["t"]));
+        assert_eq!(code, GroupIdNotFound);
+        assert!(words.ends_with(reason), "{words}");
+        assert_eq!(group.heartbeats(&members[0], 1), Ok(()));
+    }
+}
+
+#[test]
+fn a_sync_to_a_consumer_group_must_name_the_protocol_of_its_member() {
+    let (mut group, old) = mixed_group();
+    let generation = group.requests(classic_join(&old, "")).generation;
+    for (protocol_type, protocol, error) in [
+        (
+            Some("connect"),
+            Some("range"),
+            Some(InconsistentGroupProtocol),
+        ),
+        (
+            Some("consumer"),
+            Some("mine"),
+            Some(InconsistentGroupProtocol),
+        ),
+        (Some("consumer"), Some("range"), None),
+        (None, None, None),
+    ] {
+        let synced = group.requests(SyncGroup {
+            protocol_type: protocol_type.map(arc),
+            protocol: protocol.map(arc),
+            ..group.sync_request(&old, generation)
+        });
+        assert_eq!(synced.err(), error);
+    }
+}
+
+#[test]
+fn a_sync_behind_the_target_assignment_starts_the_time_to_rejoin() {
+    let (mut group, old) = mixed_group();
+    assert_eq!(group.classic_assignment(&old, 1), Err(RebalanceInProgress));
+    for _ in 0..11 {
+        group.sleeps(secs(5));
+        assert_eq!(group.heartbeats(&old, 1), Err(RebalanceInProgress));
+        group.consumer_heartbeats("new", 2);
+    }
+    group.sleeps(secs(5));
+    assert_eq!(group.heartbeats(&old, 1), Err(UnknownMemberId));
+}
+
+#[test]
+fn a_restarted_static_classic_member_of_a_consumer_group_fences_its_former_id() {
+    let mut group = new_group();
+    group.joins_consumer("new", &["t"]);
+    let former = group.requests(static_classic_join()).member;
+    let joined = group.requests(static_classic_join());
+    let generation = joined.generation;
+    let instance = Some("i");
+    assert_eq!(
+        group.heartbeats_as(instance, &former, generation),
+        Err(FencedInstanceId)
+    );
+    assert_eq!(group.leaves(&former, instance), Err(FencedInstanceId));
+    assert_eq!(
+        group.heartbeats_as(instance, &joined.member, generation),
+        Ok(())
+    );
+    // An administrator names only the instance.
+    assert_eq!(group.leaves("", instance), Ok(()));
+    assert_eq!(
+        group.heartbeats_as(instance, &joined.member, generation),
+        Err(UnknownMemberId)
+    );
+}
+
+#[test]
+fn a_static_member_cannot_turn_a_group_classic_that_is_too_large_for_a_record() {
+    let mut group = new_group();
+    group.sends_heartbeat(static_consumer_join(&["t"]));
+    let names: Vec<String> = (0..250).map(|n| format!("topic-{n:06}")).collect();
+    let names: Vec<&str> = names.iter().map(String::as_str).collect();
+    for _ in 0..3 {
+        let mut request = classic_join("", "");
+        request.requires_known_member_id = false;
+        request.protocols[0].1 = encode_subscription(&names, "");
+        assert_eq!(group.requests(request).error, NoError);
+    }
+    group.new_records();
+    assert_eq!(
+        group.requests(static_classic_join()).error,
+        UnknownServerError
+    );
+    assert_eq!(group.new_records(), []);
 }
