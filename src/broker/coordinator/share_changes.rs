@@ -110,3 +110,59 @@ async fn restore(keys: Vec<SharePartitionKey>, persister: &Persister) -> Vec<Res
     }
     results
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::testkit::{TestGroupNode, new_topic_records, topic_id};
+    use barnabas_metadata::names::SHARE_GROUP_STATE_TOPIC;
+
+    /// A node with a share coordinator, and with a topic of two partitions.
+    fn node_with_topic() -> TestGroupNode {
+        let mut node = TestGroupNode::start(&[]);
+        let mut records = new_topic_records("t", topic_id(1), 2);
+        records.extend(new_topic_records(SHARE_GROUP_STATE_TOPIC, topic_id(2), 1));
+        let (image, changes) = node.apply_metadata(&records);
+        node.replicas.apply_metadata_changes(&image, &changes);
+        node
+    }
+
+    fn key(topic: u8, partition: i32) -> SharePartitionKey {
+        SharePartitionKey {
+            group: "g".into(),
+            topic_id: topic_id(topic),
+            partition,
+        }
+    }
+
+    async fn errors_of(change: StateChange, persister: &Arc<Persister>) -> Vec<Option<ErrorCode>> {
+        let results = execute(change, persister).await.into_iter();
+        results.map(|result| Some(result.err()?.code)).collect()
+    }
+
+    #[tokio::test]
+    async fn the_state_in_a_deleted_topic_counts_as_deleted_and_other_refusals_stay() {
+        let node = node_with_topic();
+        let deletion = StateChange::Delete(vec![key(1, 0), key(7, 0), key(1, -1)]);
+        let errors = errors_of(deletion, &node.new_persister()).await;
+        assert_eq!(errors, [None, None, Some(ErrorCode::InvalidRequest)]);
+    }
+
+    #[tokio::test]
+    async fn only_lost_states_are_initialized_again() {
+        let node = node_with_topic();
+        let persister = node.new_persister();
+        let kept = InitializeState {
+            key: key(1, 0),
+            state_epoch: 3,
+            start_offset: 50,
+        };
+        persister.initialize(vec![kept]).await.remove(0).unwrap();
+        let keys = vec![key(1, 0), key(1, 1)];
+        let errors = errors_of(StateChange::Restore(keys.clone()), &persister).await;
+        assert_eq!(errors, [None, None]);
+        let summaries = persister.read_summary(keys).await.into_iter().flatten();
+        let states = Vec::from_iter(summaries.map(|it| (it.state_epoch, it.start_offset)));
+        assert_eq!(states, [(3, 50), (1, NO_START_OFFSET)]);
+    }
+}

@@ -286,6 +286,7 @@ mod tests {
     use super::*;
     use barnabas_protocol::records::batch::Batch;
     use barnabas_protocol::records::compress::Codec;
+    use barnabas_protocol::records::legacy::samples::{Head, message, wrapper};
 
     fn letters(ranges: &[(i64, i64)]) -> Letters {
         let range = |&(first_offset, last_offset): &(i64, i64)| DeadRange {
@@ -398,5 +399,33 @@ mod tests {
         *log.last_mut().unwrap() ^= 1;
         let batches = all_batches(letters(&[(0, 1)]), &log, 10_000);
         assert_eq!(batches, [[(0, None), (1, None)]]);
+    }
+
+    #[test]
+    fn originals_in_the_formats_before_kafka_0_11_are_copied() {
+        let stored = |magic, offset, length| {
+            let head = Head {
+                offset,
+                magic,
+                attributes: 0,
+                timestamp: 1,
+            };
+            message(head, Some(b"k"), Some(&vec![7; length]))
+        };
+        // In format 1, the offsets within a wrapper are relative.
+        let wrapped = [stored(1, 0, 2), stored(1, 1, 3), stored(1, 2, 4)].concat();
+        let log = [stored(0, 9, 1), wrapper((12, 1), Codec::Gzip, &wrapped)].concat();
+        let batches = all_batches(letters(&[(9, 9), (11, 12)]), &log, 10_000);
+        assert_eq!(batches, [[(9, Some(1)), (11, Some(3)), (12, Some(4))]]);
+    }
+
+    #[test]
+    fn letters_without_copies_share_a_batch_with_or_without_their_originals() {
+        for log in [stored(&[(0, 9), (1, 9), (2, 9), (3, 9)]), Vec::new()] {
+            let mut letters = letters(&[(0, 1), (3, 3)]);
+            letters.has_copies = false;
+            let batches = all_batches(letters, &log, 10_000);
+            assert_eq!(batches, [[(0, None), (1, None), (3, None)]]);
+        }
     }
 }

@@ -10,13 +10,14 @@ use super::machine::{Settings, StateMachine};
 use super::ranges::tests::range;
 use super::records::{ShareSnapshotValue, StateRecord};
 use super::requests::{
-    DeleteState, DeleteTopics, Event, InitializeState, ReadState, ReadSummary, SharePartitionKey,
-    StateBatch, StateSummary, StoredState, WriteState,
+    DeleteState, DeleteTopics, Event, InitializeState, LostTail, ReadState, ReadSummary,
+    SharePartitionKey, StateBatch, StateSummary, StoredState, WriteState,
 };
 use super::wire::StateCall;
 use crate::entry::{JournalEntry, StoredRecord};
 use crate::testkit::topic_id;
 use barnabas_base::{LeaderEpoch, TopicId};
+use barnabas_metadata::record::UncleanElection;
 use barnabas_os::random::TestRng;
 use barnabas_protocol::error::ErrorCode::{
     self, FencedLeaderEpoch, FencedStateEpoch, InvalidRequest, UnknownTopicOrPartition,
@@ -116,6 +117,21 @@ impl Story {
             leader_epoch,
             lost_tails: Vec::new(),
         })
+    }
+
+    /// Reads as the leader of epoch 1, whose election has lost the records from `offset` on.
+    fn reads_after_loss(&mut self, offset: i64) -> StoredState {
+        let leader_epoch = LeaderEpoch(1);
+        let election = UncleanElection {
+            leader_epoch,
+            timestamp: 0,
+        };
+        let read = ReadState {
+            key: key(0),
+            leader_epoch,
+            lost_tails: vec![LostTail { election, offset }],
+        };
+        self.sends(read).unwrap()
     }
 
     fn sleeps(&mut self, span: Duration) {
@@ -428,4 +444,51 @@ fn the_key_of_find_coordinator_may_have_colons_in_its_group() {
     ] {
         assert_eq!(SharePartitionKey::parse(invalid), None, "{invalid}");
     }
+}
+
+#[test]
+fn an_unclean_election_removes_the_lost_offsets_from_the_state() {
+    let first = range(12, 14, 2, 1);
+    let second = range(20, 25, 4, 2);
+    for (lost_from, start_offset, batches) in [
+        // The leader does not know where the loss begins.
+        (-1, 10, vec![first, second]),
+        (26, 10, vec![first, second]),
+        (25, 10, vec![first, range(20, 24, 4, 2)]),
+        (21, 10, vec![first, range(20, 20, 4, 2)]),
+        (20, 10, vec![first]),
+        (10, 10, vec![]),
+        (0, 0, vec![]),
+    ] {
+        let mut story = Story::new();
+        story.initializes(key(0), 3).unwrap();
+        story.sends(write(key(0), 10, &[first, second])).unwrap();
+        let expected = StoredState {
+            state_epoch: 3,
+            start_offset,
+            batches,
+        };
+        assert_eq!(story.reads_after_loss(lost_from), expected);
+        story.reloads();
+        assert_eq!(story.sends(write(key(0), 30, &[])), Err(FencedLeaderEpoch));
+        assert_eq!(story.reads(key(0), 1), Ok(expected));
+    }
+}
+
+#[test]
+fn the_progress_after_an_unclean_election_is_not_removed_by_the_next_read() {
+    let mut story = Story::new();
+    story.initializes(key(0), 3).unwrap();
+    assert_eq!(story.reads_after_loss(5).start_offset, 5);
+    let progress = WriteState {
+        leader_epoch: LeaderEpoch(1),
+        ..write(key(0), 8, &[range(9, 9, 2, 1)])
+    };
+    story.sends(progress).unwrap();
+    story.reloads();
+    let state = story.reads_after_loss(5);
+    assert_eq!(
+        (state.start_offset, state.batches),
+        (8, vec![range(9, 9, 2, 1)])
+    );
 }

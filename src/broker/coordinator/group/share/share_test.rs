@@ -380,3 +380,24 @@ fn the_history_has_the_member_that_got_its_assignment_last() {
     assert_eq!(story.group.late_members(), ["ann 3s"]);
     assert_eq!(story.group.rebalances()[0].end, Some((secs(3), 3)));
 }
+
+#[test]
+fn a_topic_whose_states_are_not_all_deleted_is_reported_and_deleted_later() {
+    let mut story = empty_group();
+    let sent = story.group.sends(DeleteShareOffsets {
+        group: arc("g"),
+        topics: BTreeSet::from([topic_id("t")]),
+    });
+    let change = story.take_changes().remove(0);
+    let failures = story.stores(&change, |partition| partition == 1);
+    story.finishes(failures);
+    let refused = story.group.response::<DeleteShareOffsets>(sent).unwrap();
+    assert_eq!(
+        refused.unwrap()[&topic_id("t")].code,
+        ErrorCode::CoordinatorNotAvailable
+    );
+    assert_eq!(story.remembered_topics(), ["t"]);
+    story.group.requests(ExpireOffsets);
+    story.executes_changes();
+    assert!(story.states.is_empty() && story.remembered_topics().is_empty());
+}
