@@ -148,3 +148,19 @@ impl Change {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_summary_has_the_key_of_a_change_and_its_new_value_unless_it_is_routine() {
+        let change = || Change::new("changed an option", "t").with_old(Some(1));
+        let set = || change().with_key("k").with_new(Some(2));
+        assert_eq!(change().name(), "t");
+        assert_eq!(change().with_key("k").name(), "t (k)");
+        assert_eq!(change().with_new(Some(2)).name(), "t (2)");
+        assert_eq!(set().name(), "t (k=2)");
+        assert_eq!(set().routine().name(), "t (k)");
+    }
+}

@@ -2,6 +2,7 @@
 
 use super::*;
 use crate::acl::Acl;
+use crate::subjects::Inherited::{self, OfRecords, OfRegistry};
 use barnabas_base::Uuid;
 
 use Operation::{AlterConfigs, Create, Describe, DescribeConfigs, Read, Write};
@@ -38,6 +39,21 @@ impl Rules {
             resource: on,
         };
         self.authorizer.decide(self.acls.as_ref(), action)
+    }
+
+    /// Decides whether a user may read the subject `t-value`.
+    fn decide_for_subject(&self, who: &str, inherited: Inherited<'_>) -> Result<(), Denial> {
+        let requester = Requester {
+            principal: &who.parse().unwrap(),
+            host: self.host.parse().unwrap(),
+        };
+        let action = Action {
+            requester,
+            operation: Read,
+            resource: Topic("_schemas:t-value"),
+        };
+        let acls = self.acls.as_ref().unwrap();
+        self.authorizer.decide_for_subject(acls, action, inherited)
     }
 
     fn ann_may(&self, operation: Operation, resource: Resource<'_>) -> bool {
@@ -197,4 +213,83 @@ fn declared_resources_need_no_acl_but_their_principal_cannot_be_borrowed() {
     );
     let holder = Principal::DECLARED.authenticated_by_token();
     assert!(!Authorizer::new(vec![Principal::DECLARED], false).is_super_user(&holder));
+}
+
+const ALLOW_SUBJECT: &str = "ALLOW User:ann * READ TOPIC LITERAL _schemas:t-value";
+const ALLOW_TOPIC: &str = "ALLOW User:ann * READ TOPIC LITERAL t";
+
+#[test]
+fn a_subject_is_allowed_by_its_topic_or_by_an_acl_that_names_subjects() {
+    let decide = |acl| rules(&[acl]).decide_for_subject("User:ann", OfRecords("t"));
+    assert_eq!(decide(ALLOW_TOPIC), Ok(()));
+    assert_eq!(decide(ALLOW_SUBJECT), Ok(()));
+    assert_eq!(
+        decide("ALLOW User:ann * READ TOPIC PREFIXED _schemas:"),
+        Ok(())
+    );
+    for other in [
+        "ALLOW User:ann * READ TOPIC PREFIXED _schemas",
+        "ALLOW User:ann * WRITE TOPIC LITERAL _schemas:t-value",
+        "ALLOW User:bob * READ TOPIC LITERAL _schemas:t-value",
+    ] {
+        assert_eq!(decide(other), Err(Denial::NotAllowed), "{other}");
+    }
+}
+
+#[test]
+fn a_deny_of_a_subject_or_of_its_records_wins_but_one_of_the_registry_does_not() {
+    let decide =
+        |acls: [&str; 2], inherited| rules(&acls).decide_for_subject("User:ann", inherited);
+    let deny_subject = "DENY User:ann * READ TOPIC LITERAL _schemas:t-value";
+    let deny_topic = "DENY User:ann * READ TOPIC LITERAL t";
+    let deny_all = "DENY User:* * ALL TOPIC LITERAL *";
+    let denied = Err(Denial::Denied);
+    assert_eq!(decide([ALLOW_TOPIC, deny_subject], OfRecords("t")), denied);
+    assert_eq!(decide([ALLOW_SUBJECT, deny_topic], OfRecords("t")), denied);
+    assert_eq!(decide([ALLOW_SUBJECT, deny_topic], OfRegistry("t")), Ok(()));
+    assert_eq!(decide([ALLOW_SUBJECT, deny_all], OfRegistry("t")), denied);
+    let closed = rules(&["DENY User:* * ALL TOPIC PREFIXED _schemas:"]);
+    assert_eq!(
+        closed.decide_for_subject("User:root", OfRecords("t")),
+        Ok(())
+    );
+}
+
+#[test]
+fn an_acl_of_a_subject_ends_the_permission_for_everyone_but_not_that_of_its_topic() {
+    let decide = |acls: &[&str]| {
+        let mut rules = rules(acls);
+        rules.authorizer.allows_without_acls = true;
+        rules.decide_for_subject("User:ann", OfRecords("t"))
+    };
+    let of_bob = "ALLOW User:bob * READ TOPIC LITERAL _schemas:t-value";
+    assert_eq!(decide(&[]), Ok(()));
+    assert_eq!(decide(&[of_bob]), Err(Denial::NotAllowed));
+    assert_eq!(decide(&[of_bob, ALLOW_TOPIC]), Ok(()));
+}
+
+#[test]
+fn a_line_has_the_resource_type_of_kafka_and_quotes_a_name_that_resembles_its_fields() {
+    let requester = Requester {
+        principal: &Principal::ANONYMOUS,
+        host: "10.0.0.1".parse().unwrap(),
+    };
+    for (resource, expected) in [
+        (
+            Resource::DelegationToken("id"),
+            "DelegationToken:LITERAL:id",
+        ),
+        (Resource::User("User:bob"), "User:LITERAL:User:bob"),
+        (Group("a b"), "Group:LITERAL:\"a b\""),
+        (Group("a=b"), "Group:LITERAL:\"a=b\""),
+    ] {
+        let action = Action {
+            requester,
+            operation: Describe,
+            resource,
+        };
+        let line = LogLine(action, "Api", "Denied").to_string();
+        let end = format!("on resource = {expected} for request = Api");
+        assert!(line.ends_with(&end), "{line}");
+    }
 }

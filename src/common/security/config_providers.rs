@@ -296,4 +296,63 @@ mod tests {
         let failures = resolve_dynamic_options(&mut layers);
         assert!(!failures[0].1.message.contains("two"), "{failures:?}");
     }
+
+    #[test]
+    fn allowed_paths_admit_their_own_files_and_no_path_that_leads_out_of_them() {
+        let (_scratch, folder) = folder_with_secrets();
+        for name in ["open", "open-not"] {
+            let inner = Path::new(&folder).join(name);
+            Disk.create_dir(&inner).unwrap();
+            Disk.write_atomically(&inner.join("own"), b"a=1").unwrap();
+        }
+        let limited = format!(
+            "{DECLARATIONS}config.providers.file.param.allowed.paths=/no/such, {folder}/open\n\
+             config.providers.dir.param.allowed.paths={folder}/open\n"
+        );
+        let provided = |provider: &str, place: &str| {
+            let placeholder = format!("${{{provider}:{folder}/{place}}}");
+            Some(resolve(&limited, &placeholder).unwrap()).filter(|it| *it != placeholder)
+        };
+        assert_eq!(provided("file", "open/own:a").as_deref(), Some("1"));
+        assert_eq!(provided("dir", "open:own").as_deref(), Some("a=1"));
+        for outside in [
+            "secrets:a",
+            "open/../secrets:a",
+            "open-not/own:a",
+            "missing:a",
+        ] {
+            assert_eq!(provided("file", outside), None, "{outside}");
+        }
+        for outside in ["open/..:secrets", "open:../secrets", "open-not:own"] {
+            assert_eq!(provided("dir", outside), None, "{outside}");
+        }
+    }
+
+    #[test]
+    fn a_missing_file_of_a_directory_has_no_value_and_an_unreadable_one_is_an_error() {
+        let (_scratch, folder) = folder_with_secrets();
+        let missing = format!("${{dir:{folder}:missing}}");
+        assert_eq!(resolve(DECLARATIONS, &missing).unwrap(), missing);
+        let below_a_file = format!("${{dir:{folder}/secrets:a}}");
+        let error = resolve(DECLARATIONS, &below_a_file).unwrap_err();
+        assert!(error.message.starts_with("Could not read file"), "{error}");
+    }
+
+    #[test]
+    fn an_unknown_class_from_a_client_is_reported_and_the_providers_of_the_file_still_work() {
+        let (_scratch, folder) = folder_with_secrets();
+        let node = format!(
+            "config.providers=v\nconfig.providers.v.class=a.Vault\n\
+             ssl.key.password=${{file:{folder}/secrets:a}}"
+        );
+        let mut layers = ConfigLayers {
+            file: RawOptions(options(DECLARATIONS)),
+            node: RawOptions(options(&node)),
+            ..ConfigLayers::default()
+        };
+        let failures = resolve_dynamic_options(&mut layers);
+        let failed = Vec::from_iter(failures.iter().map(|it| it.0.as_str()));
+        assert_eq!(failed, ["config.providers"]);
+        assert_eq!(layers.node.get("ssl.key.password").unwrap(), "two");
+    }
 }

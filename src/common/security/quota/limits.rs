@@ -198,3 +198,22 @@ fn usable(value: f64) -> f64 {
         UNLIMITED
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::EntityName::{Given, Omitted};
+    use super::*;
+
+    #[test]
+    fn unknown_keys_and_an_entity_without_parts_limit_nobody() {
+        let mut clients = ClientLimits::default();
+        clients.set(Given("ann"), Omitted, "connection_creation_rate", Some(1.0));
+        clients.set(Omitted, Omitted, "producer_byte_rate", Some(1.0));
+        assert_eq!(clients.find("ann", "c"), [None; 4]);
+        let mut addresses = AddressLimits::default();
+        addresses.set(None, "producer_byte_rate", Some(1.0));
+        assert_eq!(addresses.of_other_addresses(), None);
+        addresses.set(None, "connection_creation_rate", Some(1.0));
+        assert_eq!(addresses.of_other_addresses(), Some(1.0));
+    }
+}
