@@ -13,6 +13,7 @@ use barnabas_protocol::error::ErrorCode::{
     InconsistentGroupProtocol, InvalidGroupId, InvalidSessionTimeout, MemberIdRequired,
     None as NoError, RebalanceInProgress, UnknownMemberId, UnknownServerError,
 };
+use barnabas_state_machine::Machine;
 
 fn ms(ms: u64) -> Duration {
     Duration::from_millis(ms)
@@ -853,4 +854,17 @@ fn a_rebalance_of_absent_static_members_goes_on_until_a_member_joins() {
     let joined = it.join_result(request_id).unwrap();
     assert_eq!((joined.generation, joined.members.len()), (2, 2));
     assert_eq!(joined.leader, new);
+}
+
+#[test]
+fn an_absent_static_member_without_a_rebalance_timeout_does_not_keep_the_coordinator_busy() {
+    let mut it = group_with_absent_static_member(Duration::ZERO);
+    let now = it.scenario.now();
+    let machine = &mut it.scenario.machine;
+    assert_eq!(machine.next_deadline(), Some(now.instant));
+    machine.expire_timer(now);
+    assert!(machine.next_deadline() > Some(now.instant));
+    let (_, request_id) = it.joins_as_new_member();
+    it.sleeps(secs(1));
+    assert_eq!(it.join_result(request_id).unwrap().generation, 2);
 }

@@ -27,6 +27,11 @@ const INITIAL_QUIET_MS: i32 = 30;
 /// Kafka's default.
 const INITIAL_DELAY_MAX_MS: i32 = 3000;
 
+/// The shortest time by which a join phase is extended while no member has joined. Clients choose
+/// the rebalance timeout, and may send zero. The timer would then be due again at once, and timers
+/// run before the requests of all groups in the partition.
+const JOIN_EXTENSION_MIN_MS: i32 = 100;
+
 /// How the first rebalance of an empty group waits for further members.
 #[derive(Clone, Copy)]
 struct InitialRebalanceDelay {
@@ -195,7 +200,8 @@ impl GroupMachine {
         self.log_end_of_rebalance(ctx, id);
         if is_stuck {
             // Only absent static members are left, and they stay until their sessions expire.
-            self.schedule(ctx, Deadline::Join(id.clone()), timeout_ms);
+            let extension_ms = timeout_ms.max(JOIN_EXTENSION_MIN_MS);
+            self.schedule(ctx, Deadline::Join(id.clone()), extension_ms);
         } else if !is_empty {
             self.mark_all_fetched(id);
             self.respond_to_joined_members(ctx, id);
