@@ -90,7 +90,7 @@ impl Provider {
         };
         match self.source {
             Source::Environment if self.allows_variable(key) => Ok(std::env::var(key).ok()),
-            Source::File if !path.is_empty() && self.allows_path(path) => {
+            Source::File if self.allows_path(path) => {
                 let failed = |why: &dyn std::fmt::Display| {
                     format!("Could not read properties from file {path} ({why})")
                 };
@@ -117,11 +117,12 @@ impl Provider {
         pattern.is_none_or(|read| read.is_ok_and(|one| one.is_match(name)))
     }
 
-    /// Whether `path` is inside one of the allowed directories. Without a list, every path is.
+    /// Whether `path` is inside one of the allowed directories. Without a list, every path is,
+    /// except the empty one of a placeholder that has only a key.
     fn allows_path(&self, path: &str) -> bool {
         let canonical = |path: &str| Disk.canonical(Path::new(path)).ok();
         let Some(list) = &self.limit else {
-            return true;
+            return !path.is_empty();
         };
         let Some(path) = canonical(path) else {
             return false;
@@ -354,5 +355,13 @@ mod tests {
         let failed = Vec::from_iter(failures.iter().map(|it| it.0.as_str()));
         assert_eq!(failed, ["config.providers"]);
         assert_eq!(layers.node.get("ssl.key.password").unwrap(), "two");
+    }
+
+    #[test]
+    fn a_placeholder_without_a_path_does_not_read_the_working_directory() {
+        // Tests run in the directory of their crate.
+        for placeholder in ["${dir:Cargo.toml}", "${dir::Cargo.toml}", "${file:a}"] {
+            assert_eq!(resolve(DECLARATIONS, placeholder).unwrap(), placeholder);
+        }
     }
 }
