@@ -16,6 +16,8 @@ use barnabas_state_machine::{Outcome, RequestId};
 struct Counter {
     counts: BTreeMap<Vec<u8>, u8>,
     is_loaded: bool,
+    /// Whether the replay of a record panics.
+    is_faulty: bool,
 }
 
 const COUNTS_TOPIC: &str = "counts";
@@ -83,6 +85,7 @@ impl Machine for Counter {
     }
 
     fn replay(&mut self, entry: &Self::Record) {
+        assert!(!self.is_faulty);
         if let JournalEntry::Record(Counted(name, count)) = entry {
             self.counts.insert(name.clone(), *count);
         }
@@ -176,4 +179,31 @@ async fn any_state_machine_is_kept_in_the_partitions_of_its_topic() {
         }
     };
     assert_eq!(count_b, Ok(3));
+}
+
+#[tokio::test]
+async fn a_partition_that_cannot_be_loaded_is_left_out_and_gets_its_changes_once_it_can() {
+    let node = start_node();
+    for name in ["a", "b"] {
+        assert_eq!(new_shards(&node).send(name, Count { name }).await, Ok(1));
+    }
+    let mut shards = new_shards(&node);
+    shards.new_machine = Box::new(|partition| Counter {
+        is_faulty: partition.name.partition == partition_of("a", 2),
+        ..Counter::default()
+    });
+    let name = "a";
+    let refused = shards.send(name, Count { name }).await;
+    assert_eq!(refused, Err(ErrorCode::NotCoordinator));
+    let everywhere = Count { name: "c" };
+    assert_eq!(shards.send_to_all(&everywhere).await, Ok(vec![1]));
+    assert_eq!(shards.send_to_running(&everywhere).await, (vec![2], 1));
+    let states = [("loading", 0), ("active", 1), ("failed", 1)];
+    assert_eq!(shards.count_by_state(), states);
+
+    shards.change_all(&Event::Reset(Reset { name })).await;
+    shards.new_machine = Box::new(|_| Counter::default());
+    let waited = shards.send(name, Count { name }).await;
+    assert_eq!(waited, Err(ErrorCode::CoordinatorLoadInProgress));
+    assert_eq!(shards.send(name, Count { name }).await, Ok(1));
 }
