@@ -26,6 +26,8 @@ mod inquiry;
 mod orphans;
 pub(crate) mod partial_aborts;
 mod producers;
+#[cfg(test)]
+mod producers_test;
 mod search;
 
 use crate::shards;
