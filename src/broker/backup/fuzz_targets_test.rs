@@ -7,12 +7,12 @@ use bytes::Bytes;
 
 use crate::archive::Slice;
 use crate::catalog::{self, Catalog};
-use crate::cut::{self, Cut, CutId, LogCopy, OwnPack, Pack, SavedLog, Tail};
+use crate::cut::{self, Cut, CutId, LogCopy, OwnPack, Pack, SavedLog, SavedMetadata, Tail};
 use crate::difference::Difference;
 use crate::key::Key;
 use crate::restoring::job::JobName;
-use barnabas_base::{TopicId, Uuid};
-use barnabas_metadata::record::{Record, TopicRecord};
+use barnabas_base::{NodeId, TopicId, Uuid};
+use barnabas_metadata::record::{PartitionRecord, Record, TopicRecord};
 use barnabas_metadata::remote_segments::RemoteLogSegmentMetadataRecord;
 use barnabas_metadata::version::MetadataVersion;
 use barnabas_os::fuzz_target;
@@ -47,6 +47,7 @@ fn first_cut() -> Cut {
         ..RemoteLogSegmentMetadataRecord::default()
     };
     let log = SavedLog {
+        log_start: 10,
         remote: vec![remote],
         copy: LogCopy {
             end: 30,
@@ -60,11 +61,18 @@ fn first_cut() -> Cut {
         name: "t".into(),
         topic_id: TopicId(Uuid::ONE),
     });
+    let partition = Record::Partition(PartitionRecord {
+        topic_id: TopicId(Uuid::ONE),
+        replicas: vec![NodeId(1)],
+        isr: vec![NodeId(1)],
+        ..PartitionRecord::default()
+    });
+    let records = [topic, partition];
     Cut {
         id,
         time_ms: NOW_MS - 1,
         is_complete: true,
-        metadata: vec![topic.encode(MetadataVersion::NEWEST).into()],
+        metadata: Vec::from(records.map(|it| it.encode(MetadataVersion::NEWEST).into())),
         logs: vec![log],
         shared: vec![pack],
         ..Cut::default()
@@ -76,6 +84,7 @@ fn backup_objects() {
     let cut = first_cut();
     let mut later = cut.clone();
     later.logs.push(SavedLog::default());
+    later.lost_objects.push(cut.shared[0].key(0));
     let mut pack = Vec::new();
     let slice = Slice {
         tail: Uuid::ONE,
@@ -117,9 +126,25 @@ fn use_cut(mut cut: Cut) -> bool {
     let catalog = Catalog::new(NOW_MS, [(base.shared[0].key(0), 100)]);
     let has_packs = cut.packs().all(|it| catalog.check(it).is_ok());
     let has_no_gap = cut.logs.iter().all(|it| it.check_remote_part().is_ok());
-    cut.forget(&[Uuid::ONE].into());
+    continue_after(&mut cut) && has_packs && has_no_gap
+}
+
+/// Does what the next round of the backup does with the last cut.
+fn continue_after(cut: &mut Cut) -> bool {
+    let last = cut.clone();
+    cut.forget(&last.packs_of_lost_objects());
+    for log in &mut cut.logs {
+        let has_prefix = |end, _epoch| end <= 20;
+        log.copy = log.copy.clone().fit_to(log.log_start, &has_prefix);
+    }
     cut.drop_unused_packs();
-    cut.image().is_ok() && has_packs && has_no_gap
+    let Ok(image) = cut.image() else {
+        return false;
+    };
+    cut.set_metadata(&SavedMetadata::of(&image), 0);
+    assert!(cut.image().is_ok());
+    cut.has_state_of(&last);
+    true
 }
 
 /// The input has one name on each line. Names are not authenticated, so everyone who can write to

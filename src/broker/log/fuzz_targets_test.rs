@@ -14,7 +14,10 @@ use crate::testkit::{
     append, append_marker, client_append, keyed, open_crashed, opening, single, small_segments,
     transaction, try_clean,
 };
-use crate::validator::{ValidationContext, validate_batch};
+use crate::validator::{
+    ValidatedBatch, ValidationContext, check_single_batch, validate_batch, validate_if_small,
+    validate_in_place,
+};
 use barnabas_base::TopicPartition;
 use barnabas_os::fuzz_target;
 use barnabas_os::testkit::TempDir;
@@ -26,6 +29,7 @@ use barnabas_protocol::records::record::validate_records;
 
 /// The time of the appends of the test kit.
 const NOW: i64 = 1500;
+const SMALL_BYTES: u64 = 500;
 const FILES: [&str; 5] = [
     "00000000000000000000.log",
     "00000000000000000000.index",
@@ -64,6 +68,7 @@ fn validate(input: &[u8]) -> bool {
     let bytes = Bytes::from(with_checksums(input));
     let plain = LogConfig {
         inflated_bytes_max: 1 << 20,
+        node_bytes: 4 << 20,
         ..LogConfig::default()
     };
     let rewriting = LogConfig {
@@ -72,8 +77,18 @@ fn validate(input: &[u8]) -> bool {
         timestamp_type: TimestampType::LogAppendTime,
         ..plain
     };
+    let strict = LogConfig {
+        max_message_bytes: 400,
+        segment_bytes: 300,
+        record_bytes_max: 200,
+        timestamp_before_max_ms: 100,
+        timestamp_after_max_ms: 100,
+        compression: Some(Codec::None.into()),
+        ..plain
+    };
+    let is_single = check_single_batch(&bytes).is_ok();
     let mut is_accepted = false;
-    for config in [&plain, &rewriting] {
+    for config in [&plain, &rewriting, &strict] {
         let context = ValidationContext {
             config,
             origin: AppendOrigin::Client,
@@ -81,17 +96,27 @@ fn validate(input: &[u8]) -> bool {
             now_ms: NOW,
             log_start_offset: 0,
         };
-        let Ok(mut validated) = validate_batch(&bytes, &context) else {
-            continue;
-        };
-        validated.header.base_offset = 0;
-        let stored = [&validated.header.to_bytes()[..], &validated.records].concat();
-        let stored = Batch::parse(&stored).unwrap();
-        stored.check_crc().unwrap();
-        validate_records(&stored, u64::MAX, drop).unwrap();
-        is_accepted = true;
+        let validated = validate_batch(&bytes, &context).ok();
+        let stored = validated.map(|it| stored_bytes(&it.borrowed()));
+        // The shortcuts for small batches must agree with the general check.
+        if let Some(small) = validate_if_small(&bytes, &context, SMALL_BYTES) {
+            assert_eq!(small.ok().map(|it| stored_bytes(&it.borrowed())), stored);
+        }
+        if let Some(in_place) = validate_in_place(&bytes, &context, SMALL_BYTES) {
+            assert_eq!(Some(stored_bytes(&in_place)), stored);
+        }
+        if let Some(stored) = stored {
+            let batch = Batch::parse(&stored).unwrap();
+            batch.check_crc().unwrap();
+            validate_records(&batch, u64::MAX, drop).unwrap();
+            is_accepted = true;
+        }
     }
-    is_accepted
+    is_single && is_accepted
+}
+
+fn stored_bytes(batch: &ValidatedBatch<&[u8]>) -> Vec<u8> {
+    [&batch.header.to_bytes()[..], batch.records].concat()
 }
 
 fn config() -> LogConfig {

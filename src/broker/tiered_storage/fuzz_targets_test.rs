@@ -2,9 +2,15 @@
 
 use std::sync::Arc;
 
+use serde_json::json;
+
 use crate::cover::Cover;
 use crate::indexes::{self, StoredChunk, StoredIndexes};
-use crate::list::record::{COPY_FINISHED, COPY_STARTED, ListRecord, TopicIdPartitionEntry};
+use crate::list::record::{
+    COPY_FINISHED, COPY_STARTED, DELETE_FINISHED, DELETE_STARTED, ListRecord,
+    RemoteLogSegmentMetadataUpdateRecord, RemotePartitionDeleteMetadataRecord,
+    TopicIdPartitionEntry,
+};
 use crate::list::state::{ListState, RemoteSegment};
 use crate::objects::{self, LOG};
 use crate::owner::Owner;
@@ -45,20 +51,46 @@ fn store_objects() {
         ..StoredIndexes::default()
     });
     let (indexes, _checksum) = sealed.split_last_chunk::<4>().unwrap();
-    let owner = format!(
-        r#"{{"cluster_id":"c","store_id":"{}","mark":null}}"#,
-        segment.id
-    );
-    let records = [COPY_STARTED, COPY_FINISHED];
-    let records =
-        records.map(|it| ListRecord::Segment(segment.to_record(&partition(), it)).encode());
+    let id = segment.id.to_string();
+    let token = json!({"list_id": id, "offset": 1, "id": id, "written_at_ms": 2});
+    let other = json!({
+        "mark": token,
+        "brokers": {"1": [1, 2, 3]},
+        "since_ms": 3,
+        "has_returned": false,
+        "follows_another": false,
+    });
+    let owner = json!({"cluster_id": "c", "store_id": id, "mark": token, "other": other});
+    let records = life_of(&segment).map(|it| it.encode());
     let seeds = [
         fuzz_target::join(&[&manifest, key.as_bytes()]),
         indexes.to_vec(),
-        owner.into_bytes(),
-        fuzz_target::join(&[&records[0], &records[1]]),
+        owner.to_string().into_bytes(),
+        fuzz_target::join(&records.each_ref().map(Vec::as_slice)),
     ];
     fuzz_target::run("store_objects", &seeds, read_object);
+}
+
+/// The records from the copy of a segment to the deletion of its topic.
+fn life_of(segment: &RemoteSegment) -> [ListRecord; 5] {
+    let started = segment.to_record(&partition(), COPY_STARTED);
+    let update = |state| {
+        ListRecord::Update(RemoteLogSegmentMetadataUpdateRecord {
+            remote_log_segment_id: started.remote_log_segment_id.clone(),
+            remote_log_segment_state: state,
+            ..RemoteLogSegmentMetadataUpdateRecord::default()
+        })
+    };
+    [
+        ListRecord::Segment(started.clone()),
+        update(COPY_FINISHED),
+        update(DELETE_STARTED),
+        update(DELETE_FINISHED),
+        ListRecord::PartitionDelete(RemotePartitionDeleteMetadataRecord {
+            topic_id_partition: partition(),
+            ..RemotePartitionDeleteMetadataRecord::default()
+        }),
+    ]
 }
 
 /// Reads the input as each kind of object. A manifest is followed by its key.
@@ -66,8 +98,18 @@ fn read_object(input: &[u8]) -> bool {
     let [manifest, key] = fuzz_target::split(input);
     let listed = objects::parse_manifest(&String::from_utf8_lossy(key), manifest).map(Arc::new);
     find_cover(listed.iter());
-    let is_owner = Owner::parse(input).is_some();
-    listed.is_some() | is_owner | read_indexes(input) | read_list(input)
+    listed.is_some() | read_owner(input) | read_indexes(input) | read_list(input)
+}
+
+/// A broker that renews the record must not change what it says.
+fn read_owner(input: &[u8]) -> bool {
+    let Some(owner) = Owner::parse(input) else {
+        return false;
+    };
+    let written = Owner::parse(owner.to_json().as_bytes()).unwrap();
+    assert_eq!(written.clusters, owner.clusters);
+    assert!(written.tokens().eq(owner.tokens()));
+    true
 }
 
 fn read_indexes(input: &[u8]) -> bool {
@@ -98,6 +140,22 @@ fn read_list(input: &[u8]) -> bool {
     state.apply_batches(&batch.build().unwrap()).unwrap();
     for partition in state.partitions.values() {
         find_cover(partition.all());
+        // `tiered adopt` lists a segment again with these records.
+        for segment in partition.all() {
+            let origin = segment
+                .origin
+                .unwrap_or_else(|| first_segment().origin.unwrap());
+            let mut adopted = ListState::default();
+            for record in segment.adoption(&partition.partition, origin) {
+                adopted.apply(&ListRecord::decode(&record.encode()).unwrap(), 0);
+            }
+            assert!(
+                adopted
+                    .partitions
+                    .values()
+                    .any(|it| it.finished.contains_key(&segment.id))
+            );
+        }
     }
     !state.partitions.is_empty()
 }

@@ -2,7 +2,13 @@
 
 use std::convert::Infallible;
 
-use crate::{BrokerConfig, OptionValues, broker, jaas, properties, system_properties};
+use crate::broker_keys::BROKER_KEYS;
+use crate::client_metrics::CLIENT_METRICS_KEYS;
+use crate::group::GROUP_KEYS;
+use crate::remote_store::StoreLocation;
+use crate::topic::TOPIC_KEYS;
+use crate::{BrokerConfig, OptionValues, broker, encoding, jaas, listeners, properties};
+use crate::{client_metrics, system_properties};
 use barnabas_os::fuzz_target;
 
 #[test]
@@ -11,18 +17,37 @@ fn configuration() {
     let topic = b"cleanup.policy=compact,delete\nretention.ms=5\ncompression.type=zstd";
     let mut seeds = vec![fuzz_target::join(&[node, topic])];
     // The fuzzer could hardly guess the names of the options.
-    for keys in crate::broker_keys::BROKER_KEYS.chunks(8) {
+    for keys in BROKER_KEYS.chunks(8) {
         let lines = keys
             .iter()
             .map(|it| format!("#{}={}\n", it.name, it.default_text().unwrap_or("1")));
         seeds.push([node, String::from_iter(lines).as_bytes()].concat());
     }
+    for value in VALUES {
+        seeds.push(fuzz_target::join(&[node, b"", value.as_bytes()]));
+    }
     fuzz_target::run("configuration", &seeds, read_options);
 }
 
-/// The input has the file of a node, and the options of a topic.
+/// Examples of the values that have a syntax of their own.
+const VALUES: [&str; 9] = [
+    "by_duration:P1DT2H3M4.5S",
+    "0:1,2:3",
+    "client_id=a.*,client_software_name=b",
+    "A://[::1]:1,B://:2,SASL_SSL://host:3",
+    "-1.5e3",
+    "s3://bucket/prefix",
+    "abfss://container@account.dfs.core.windows.net/prefix",
+    "KAFKA_CFG_LISTENER_NAME_SASL_SSL_A__B___C",
+    "a\\u00e9\\ud83d\\ude00\\t\\\n  ${file:/a:b} ${env:c}",
+];
+
+/// The input has the file of a node, the options of a topic, and a single value.
 fn read_options(input: &[u8]) -> bool {
-    let [node, topic] = fuzz_target::split(input).map(String::from_utf8_lossy);
+    let [node, topic, value] = fuzz_target::split(input);
+    read_value(&String::from_utf8_lossy(value));
+    let node = encoding::decode(node).text;
+    let topic = String::from_utf8_lossy(topic);
     properties::broken_continuations(&node);
     if properties::parse(&node).is_err() || properties::parse(&topic).is_err() {
         return false;
@@ -30,6 +55,7 @@ fn read_options(input: &[u8]) -> bool {
     let pairs = properties::parse_pairs(&node);
     let values = properties::last_values(&pairs);
     broker::find_warnings(&values);
+    let _ = BrokerConfig::from_properties(&properties::with_single_node_defaults(&pairs));
     let Ok((config, _)) = BrokerConfig::from_properties(&pairs) else {
         return false;
     };
@@ -39,24 +65,53 @@ fn read_options(input: &[u8]) -> bool {
     config.topic_config(&read_values(&topic)).is_ok()
 }
 
+/// Tries a text as the value of every option, which a client can do with all but those of a file.
+fn read_value(text: &str) {
+    if text.is_empty() {
+        return;
+    }
+    for key in [BROKER_KEYS, TOPIC_KEYS, GROUP_KEYS, CLIENT_METRICS_KEYS]
+        .into_iter()
+        .flatten()
+    {
+        // DescribeConfigs returns a value in this form, and tools send it back.
+        if let Ok(value) = key.parse(text) {
+            let _ = key.parse(&value.to_string());
+        }
+    }
+    if let Ok(endpoints) = listeners::parse_endpoints(text) {
+        listeners::print_endpoints(&endpoints);
+    }
+    let _ = StoreLocation::parse(text);
+    let _ = client_metrics::parse_match(&[text.to_owned()], &client_metrics::is_plausible_pattern);
+    let _ = properties::parse_variable_value(text);
+    properties::option_of_variable(text);
+    properties::placeholder_providers(text);
+    let mut look_up = |_: &str, _: &str, key: &str| Ok::<_, Infallible>(Some(key.to_owned()));
+    let _ = properties::replace_placeholders(text, &mut look_up);
+
+    let options = OptionValues::from([("name".to_owned(), format!("-{text}"))]);
+    assert_eq!(read_values(&properties::to_text(&options)), options);
+}
+
 fn read_values(text: &str) -> OptionValues {
     properties::last_values(&properties::parse_pairs(text))
 }
 
 #[test]
-fn jaas_and_placeholders() {
-    let file = br#"KafkaServer { a.Module required user="x\"y" /* c */ key='${file:/a:b}'; }; // -Da="b c""#;
-    fuzz_target::run("jaas_and_placeholders", &[file.to_vec()], read_jaas);
+fn jaas_files() {
+    let file =
+        br#"KafkaServer { a.Module required user="x\"y" /* c */ key='${a}'; }; // -Da="b c""#;
+    let option = br#"a.Module optional user=ann password="\101\n${a}";"#;
+    fuzz_target::run("jaas_files", &[file.to_vec(), option.to_vec()], read_jaas);
 }
 
+/// Reads the input as a JAAS file, as `sasl.jaas.config`, and as `KAFKA_OPTS`.
 fn read_jaas(input: &[u8]) -> bool {
     let text = &String::from_utf8_lossy(input);
-    system_properties::parse(text);
-    properties::placeholder_providers(text);
-    properties::option_of_variable(text);
-    let mut look_up = |_: &str, _: &str, key: &str| Ok::<_, Infallible>(Some(key.to_owned()));
-    let _ = properties::replace_placeholders(text, &mut look_up);
-    let quoted = format!("S {{ M required password={}; }};", jaas::quote(text));
-    assert!(jaas::parse_file(&quoted).is_ok(), "{quoted}");
-    jaas::parse_file(text).is_ok()
+    system_properties::has_unused_words(text);
+    system_properties::expand(text, &system_properties::parse(text));
+    let quoted = format!("M required password={};", jaas::quote(text));
+    assert!(jaas::parse_option(&quoted).is_ok(), "{quoted}");
+    jaas::parse_file(text).is_ok() | jaas::parse_option(text).is_ok()
 }

@@ -1,15 +1,18 @@
 //! Fuzz targets for the bytes of clients: frames, requests, batches, and the payloads in them.
 
-use std::io::Read;
+use std::io::{Read, Write};
 
 use bytes::{BufMut, Bytes};
+use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
+use kafka_protocol::messages::produce_request::{PartitionProduceData, TopicProduceData};
 use kafka_protocol::messages::{
     ApiKey, ApiVersionsRequest, FetchRequest, ProduceRequest, SaslAuthenticateRequest,
     SaslHandshakeRequest,
 };
-use kafka_protocol::protocol::Request;
+use kafka_protocol::protocol::{Encodable, Request};
+use lz4_flex::frame::{FrameEncoder, FrameInfo};
 
-use crate::frame::FrameBuffer;
+use crate::frame::{FrameBuffer, SIZE_LEN};
 use crate::header::{RequestPrefix, strip_request_header};
 use crate::layout::testkit::{all_versions, random_body};
 use crate::messages::broker_heartbeat::BrokerHeartbeatRequest;
@@ -28,7 +31,8 @@ use crate::records::legacy::LegacyBatch;
 use crate::records::legacy::samples::{Head, message, wrapper};
 use crate::records::record::{Records, validate_records};
 use crate::simple_fetch::SimpleFetch;
-use crate::simple_produce::{ProduceTarget, without_records};
+use crate::simple_fields::RequestStart;
+use crate::simple_produce::{ProduceTarget, first_partition, without_records};
 use crate::subscription::{Assignment, Subscription, subscribed_topics};
 use crate::{layout, mirror};
 use barnabas_base::LeaderEpoch;
@@ -49,9 +53,36 @@ fn requests() {
         (0..3).map(move |seed| frame(key, version, &random_body(key, version, seed)))
     });
     // Random content can break a limit, such as that for repeated entries.
-    let seeds = Vec::from_iter(frames.filter(|it| read_request(it)));
+    let mut seeds = Vec::from_iter(frames.filter(|it| read_request(it)));
     assert!(seeds.len() > 500);
+    // Random content hardly ever has the form that the shortcuts accept.
+    seeds.extend([3, 9, 13].map(simple_produce));
+    seeds.extend([10, 11, 12, 15].map(simple_fetch));
     fuzz_target::run("requests", &seeds, read_request);
+}
+
+fn simple_produce(version: i16) -> Vec<u8> {
+    let partition = PartitionProduceData::default().with_records(Some("records".into()));
+    let topic = TopicProduceData::default().with_partition_data(vec![partition]);
+    let frame = frame_of(
+        version,
+        &ProduceRequest::default().with_topic_data(vec![topic]),
+    );
+    assert!(ProduceTarget::of_first_frame(&frame).is_some());
+    frame
+}
+
+fn simple_fetch(version: i16) -> Vec<u8> {
+    let topic = FetchTopic::default().with_partitions(vec![FetchPartition::default()]);
+    let frame = frame_of(version, &FetchRequest::default().with_topics(vec![topic]));
+    assert!(SimpleFetch::of_first_frame(&frame).is_some());
+    frame
+}
+
+fn frame_of<R: Request + Encodable>(version: i16, request: &R) -> Vec<u8> {
+    let mut body = Vec::new();
+    request.encode(&mut body, version).unwrap();
+    frame(R::KEY, version, &body)
 }
 
 fn is_flexible(key: i16, version: i16) -> bool {
@@ -73,6 +104,7 @@ fn frame(key: i16, version: i16, body: &[u8]) -> Vec<u8> {
 /// What the shortcuts for simple requests accept, the general decoder must read in the same way.
 fn read_request(received: &[u8]) -> bool {
     without_records(received);
+    let first_partition = RequestStart::read(received).and_then(|it| first_partition(&it));
     let produce = ProduceTarget::of_first_frame(received);
     let produce = produce.and_then(|it| Some((it.partition, it.requests(received).next()?)));
     let fetch = SimpleFetch::of_first_frame(received);
@@ -85,6 +117,7 @@ fn read_request(received: &[u8]) -> bool {
         let request = decode::<ProduceRequest>(&mut body, version).unwrap();
         let data = &request.topic_data[0].partition_data[0];
         assert_eq!(data.index, partition);
+        assert_eq!(first_partition.unwrap().1, partition);
         assert_eq!(data.records.as_deref(), Some(simple.records));
         return true;
     }
@@ -93,6 +126,8 @@ fn read_request(received: &[u8]) -> bool {
         let wanted = &request.topics[0].partitions[0];
         assert_eq!(wanted.partition, simple.partition);
         assert_eq!(wanted.fetch_offset, simple.fetch_offset);
+        assert_eq!(wanted.current_leader_epoch, simple.current_leader_epoch);
+        assert_eq!(request.isolation_level == 1, simple.reads_committed);
         return true;
     }
     // These are read before a login, or by our own codec.
@@ -121,25 +156,41 @@ fn decode<R: Request>(body: &mut Bytes, version: i16) -> Option<R> {
     R::decode(body, version).ok()
 }
 
-fn checked_body(mut received: &[u8]) -> Option<(RequestPrefix, Bytes)> {
+/// Receives the first frame in small packets, between which the connection gives up its buffer.
+fn receive_frame(sent: &[u8]) -> Option<Bytes> {
     let mut buffer = FrameBuffer::default();
-    let mut frame = loop {
+    let mut unsent = sent;
+    loop {
         if let Some(size) = buffer.next_frame_size(BYTES_MAX).ok()? {
-            if let Some(frame) = buffer.take_frame(size) {
-                break frame;
+            let expected = sent.get(SIZE_LEN..SIZE_LEN + size);
+            if let Some(frame) = buffer.complete_frame(size) {
+                assert_eq!(Some(frame), expected);
             }
-            buffer.reserve_for(size);
+            if let Some(frame) = buffer.take_frame(size) {
+                assert_eq!(Some(&frame[..]), expected);
+                return Some(frame);
+            }
         }
-        // The bytes arrive in small packets.
-        let mut packet = [0; 100];
+        buffer.fit_large_frame(0);
+        let released = buffer.release_buffer();
+        assert!(sent.starts_with(buffer.received()));
+        if buffer.needs_larger_buffer() {
+            buffer.replace_buffer(released.unwrap_or_default());
+        }
+
+        let mut packet = [0; 1000];
         let mut space = buffer.writable_space();
         let wanted = packet.len().min(space.remaining_mut());
-        let count = received
-            .read(&mut packet[..wanted])
-            .ok()
-            .filter(|it| *it > 0)?;
+        let count = unsent.read(&mut packet[..wanted]).unwrap();
+        if count == 0 {
+            return None;
+        }
         space.put_slice(&packet[..count]);
-    };
+    }
+}
+
+fn checked_body(received: &[u8]) -> Option<(RequestPrefix, Bytes)> {
+    let mut frame = receive_frame(received)?;
     let prefix = RequestPrefix::parse(&frame)?;
     strip_request_header(&mut frame, is_flexible(prefix.api_key, prefix.api_version)).ok()?;
     layout::check(
@@ -222,10 +273,18 @@ fn read_messages(batch: &LegacyBatch<'_>) -> bool {
 #[test]
 fn codecs() {
     let text = b"a text that repeats, a text that repeats, and repeats".repeat(5);
-    let seeds = CODECS.map(|codec| {
+    let mut seeds = Vec::from(CODECS.map(|codec| {
         let compressed = Compression::from(codec).compress(&text).unwrap();
         [&[codec as u8][..], &compressed].concat()
-    });
+    }));
+    // Kafka's frames of LZ4 have none of these fields, and a fuzzer cannot guess their checksums.
+    let fields = FrameInfo::new()
+        .content_size(Some(text.len() as u64))
+        .block_checksums(true)
+        .content_checksum(true);
+    let mut lz4 = FrameEncoder::with_frame_info(fields, vec![Codec::Lz4 as u8]);
+    lz4.write_all(&text).unwrap();
+    seeds.push(lz4.finish().unwrap());
     fuzz_target::run("codecs", &seeds, inflate_and_deflate);
 }
 

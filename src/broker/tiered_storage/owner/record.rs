@@ -114,7 +114,7 @@ impl Owner {
         })
     }
 
-    pub(super) fn to_json(&self) -> String {
+    pub(crate) fn to_json(&self) -> String {
         let mut fields =
             json!({"cluster_id": self.cluster_id, "store_id": self.store_id.to_string()});
         match self.usage {

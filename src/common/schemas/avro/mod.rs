@@ -18,7 +18,7 @@ mod sample;
 #[cfg(test)]
 mod avro_test;
 #[cfg(test)]
-mod round_trip_test;
+pub(crate) mod round_trip_test;
 
 pub(crate) use compare::compare;
 pub(crate) use decode::decode;

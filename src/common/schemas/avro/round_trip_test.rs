@@ -32,11 +32,7 @@ const SIMPLE_TYPES: [&str; 17] = [
 #[test]
 fn a_random_record_is_written_as_it_was_read() {
     for_each_seed(1000, |random| {
-        let mut maker = SchemaMaker {
-            random,
-            names: Vec::new(),
-        };
-        let source = maker.any(4, true).replace('\'', "\"");
+        let source = random_schema(random);
         let Ok(schema) = parse(Format::Avro, &source, &[]) else {
             return false;
         };
@@ -63,6 +59,15 @@ fn a_random_record_is_written_as_it_was_read() {
         }
         true
     });
+}
+
+/// Most of these are valid.
+pub(crate) fn random_schema(random: &mut TestRng) -> String {
+    let mut maker = SchemaMaker {
+        random,
+        names: Vec::new(),
+    };
+    maker.any(4, true).replace('\'', "\"")
 }
 
 struct SchemaMaker<'a> {

@@ -5,7 +5,7 @@ use crate::testkit::{broken_rules, parse, problems};
 
 /// Each row has a narrow schema, a wider one, and the rules that the step back breaks.
 #[rustfmt::skip]
-const WIDENINGS: &[[&str; 3]] = &[
+pub(crate) const WIDENINGS: &[[&str; 3]] = &[
     ["{'type':'integer'}", "{'type':'number'}", "TYPE_NARROWED"],
     ["{'type':'string'}", "{'type':['string','null']}", "TYPE_CHANGED"],
     ["{'type':'string'}", "{}", "TYPE_CHANGED"],

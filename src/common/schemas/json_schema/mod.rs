@@ -20,7 +20,7 @@ mod sample_scalars;
 mod validate;
 
 #[cfg(test)]
-mod json_schema_test;
+pub(crate) mod json_schema_test;
 #[cfg(test)]
 mod round_trip_test;
 

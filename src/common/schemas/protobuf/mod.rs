@@ -37,7 +37,7 @@ mod write_json;
 #[cfg(test)]
 mod protobuf_test;
 #[cfg(test)]
-mod round_trip_test;
+pub(crate) mod round_trip_test;
 
 pub(crate) use compare::compare;
 pub(crate) use decode::decode;

@@ -59,8 +59,7 @@ const FURTHER_DECLARATIONS: [&str; 8] = [
 #[test]
 fn a_random_message_is_written_as_it_was_read() {
     for_each_seed(100, |random| {
-        let is_proto3 = random.chance_one_in(2);
-        let source = FileMaker { random, is_proto3 }.file();
+        let source = random_schema(random);
         let Ok(schema) =
             parse(Format::Protobuf, &source, &[]).inspect_err(|why| println!("skipped: {why}"))
         else {
@@ -100,6 +99,12 @@ fn a_random_message_is_written_as_it_was_read() {
         }
         true
     });
+}
+
+/// Most of these are valid.
+pub(crate) fn random_schema(random: &mut TestRng) -> String {
+    let is_proto3 = random.chance_one_in(2);
+    FileMaker { random, is_proto3 }.file()
 }
 
 struct FileMaker<'a> {
