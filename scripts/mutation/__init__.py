@@ -3,5 +3,4 @@
 - `sample`: draws mutants from those that cargo-mutants lists.
 - `tree`: builds a copy of the sources in which a variable switches each mutant on.
 - `suite`: runs the tests of that copy.
-- `order`: decides in which order the tests of a mutant run.
 """
