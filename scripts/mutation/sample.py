@@ -10,7 +10,7 @@ from typing import Any
 
 CRATES = ["log", "replica", "quorum", "controller", "coordinator", "security", "backup"]
 # Only tests use this code, but cargo-mutants does not see that.
-TEST_FILES = ["*_test.rs", "testkit.rs", "**/security/fuzz.rs", "**/quorum/inspection.rs"]
+TEST_FILES = ["*_test.rs", "testkit.rs", "**/security/fuzz.rs", "**/quorum/inspection.rs", "**/group/scenario.rs"]
 BODY_START = re.compile(r"\bfn \w+.*?\{$", re.DOTALL | re.MULTILINE)
 
 

@@ -38,9 +38,18 @@ class Baseline:
     # The mutants whose functions it has called.
     reached: frozenset[int]
 
-    def fails_with(self, mutant: int) -> bool:
-        """A test that hangs has failed, too."""
-        return not passes(self.test, {"BARNABAS_MUTANT": str(mutant)}, 3 * self.seconds + 10)
+    def catches(self, mutant: int) -> bool:
+        """Whether the test fails or hangs with the mutant, then passes without it, and fails with it again.
+
+        So neither chance nor a machine that other mutants keep busy can raise the figure.
+        """
+        seconds_max = 3 * self.seconds + 10
+        mutated = {"BARNABAS_MUTANT": str(mutant)}
+        return (
+            not passes(self.test, mutated, seconds_max)
+            and passes(self.test, {}, seconds_max)
+            and not passes(self.test, mutated, seconds_max)
+        )
 
 
 def find_tests(messages: list[Message]) -> list[Test]:

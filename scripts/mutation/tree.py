@@ -55,18 +55,17 @@ def causes(error: Message, mutants: list[Mutant]) -> list[Mutant]:
 def write_tree(root: Path, tree: Path, mutants: list[Mutant]) -> None:
     """Writes only the files that differ, so that cargo builds only their crates again."""
     changed = mutated_files(root, tree, mutants)
-    names = subprocess.run(
-        ["git", "ls-files", "-z", "--cached", "--others", "--exclude-standard"],
-        cwd=root,
-        check=True,
-        stdout=subprocess.PIPE,
-        text=True,
-    )
-    for name in names.stdout.split("\0"):
+    listing = ["git", "ls-files", "-z", "--cached", "--others", "--exclude-standard"]
+    listed = subprocess.run(listing, cwd=root, check=True, stdout=subprocess.PIPE, text=True).stdout
+    names = {name for name in listed.split("\0") if (root / name).is_file()}
+    # The compiler refuses a module that is both in its former and in its new place.
+    for file in tree.glob("**/*.rs"):
+        if str(file.relative_to(tree)) not in names and not BODY_FILE.search(str(file)):
+            file.unlink()
+    for name in names:
         source = root / name
-        if source.is_file():
-            write_if_different(tree / name, changed[name].encode() if name in changed else source.read_bytes())
-            (tree / name).chmod(source.stat().st_mode)
+        write_if_different(tree / name, changed[name].encode() if name in changed else source.read_bytes())
+        (tree / name).chmod(source.stat().st_mode)
     for mutant in mutants:
         write_if_different(body_file(tree, mutant), mutant.body.encode())
 
