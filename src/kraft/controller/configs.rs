@@ -10,6 +10,7 @@ use barnabas_metadata::image::configs::{DynamicOptions, Resource, ResourceType};
 use barnabas_metadata::record::{ClearElrRecord, ConfigRecord, Record};
 use barnabas_protocol::error::{ErrorCode, Refusal};
 
+use super::awaited_replicas::AwaitedIn;
 use super::decision::{ControllerResult, Decision};
 use super::requests::{AlterConfigs, ConfigChange, ConfigOp, IncrementalAlterConfigs};
 use super::state::{ControllerState, MIN_INSYNC_REPLICAS};
@@ -94,7 +95,10 @@ impl ControllerState {
             reply.push((resource.clone(), result));
         }
         self.add_clear_elr_records(&mut records);
-        Decision::new(records, reply)
+        let mut decision = Decision::new(records, reply)?;
+        // These records do not count against the limit of a request, which an outage must not fail.
+        self.keep_awaited_replicas(&mut decision.records, AwaitedIn::Elr);
+        Ok(decision)
     }
 
     /// Validates the incremental changes of one resource and returns their records.

@@ -11,13 +11,12 @@ use barnabas_metadata::image::configs::ResourceType;
 use barnabas_metadata::image::features::{
     DEAD_LETTERS_LEVEL, ELIGIBLE_LEADER_REPLICAS_VERSION, KRAFT_VERSION, SHARE_VERSION,
 };
-use barnabas_metadata::record::{
-    ClearElrRecord, FeatureLevelRecord, NoOpRecord, PartitionChangeRecord, Record,
-};
+use barnabas_metadata::record::{ClearElrRecord, FeatureLevelRecord, NoOpRecord, Record};
 use barnabas_metadata::support::{DISABLED, SUPPORTED_FEATURES, supported_levels};
 use barnabas_metadata::version::{METADATA_VERSION, MetadataVersion};
 use barnabas_protocol::error::{ErrorCode, Refusal};
 
+use super::awaited_replicas::AwaitedIn;
 use super::decision::{ControllerResult, Decision};
 use super::requests::{FeatureUpdate, UpdateFeatures, UpgradeType};
 use super::state::ControllerState;
@@ -187,8 +186,8 @@ impl ControllerState {
             if feature_level > 0 {
                 records.extend(self.min_isr_records_for_elr());
             } else {
-                records.extend(self.refill_empty_isrs());
                 records.push(ClearElrRecord::default().into());
+                self.keep_awaited_replicas(&mut records, AwaitedIn::Isr);
             }
         }
         records.push(Record::FeatureLevel(FeatureLevelRecord {
@@ -203,31 +202,6 @@ impl ControllerState {
             // for the version and the voters (LeaderState.maybeAppendUpgradedKRaftVersion). The
             // NoOpRecord keeps the offsets equal.
             records.push(NoOpRecord::default().into());
-        }
-        records
-    }
-
-    /// Creates the records that give each empty ISR a member before eligible leader replicas are
-    /// disabled. From then on, only the ISR names the replica for which a partition waits.
-    fn refill_empty_isrs(&self) -> Vec<Record> {
-        let mut records = Vec::new();
-        for topic in self.image.topics.sorted() {
-            for (index, partition) in topic.partitions.iter().filter(|(_, it)| it.isr.is_empty()) {
-                // The last leader is no longer eligible if it has crashed. It then counts only if
-                // no other replica is.
-                let elr = &partition.elr;
-                let last_leader = partition.last_known_elr.first();
-                let last_leader = last_leader.filter(|id| elr.is_empty() || elr.contains(id));
-                records.extend(last_leader.or_else(|| elr.first()).map(|member| {
-                    Record::from(PartitionChangeRecord {
-                        topic_id: topic.id,
-                        partition_id: *index,
-                        isr: Some(vec![*member]),
-                        eligible_leader_replicas: Some(Vec::new()),
-                        ..Default::default()
-                    })
-                }));
-            }
         }
         records
     }

@@ -17,6 +17,7 @@
 //! - `partitions`: ISR changes and leader elections.
 //! - `partition_change`: builds PartitionChangeRecords.
 //! - `last_replicas`: the replicas that had all records when a partition lost its leader.
+//! - `awaited_replicas`: keeps them in the metadata when eligible leader replicas are cleared.
 //! - `log_comparison`: elections that compare the logs of replicas.
 //! - `described_logs`: what brokers have reported about these logs.
 //! - `reassign`: partition reassignments.
@@ -40,6 +41,9 @@ mod acls;
 pub mod audit;
 #[cfg(test)]
 mod audit_test;
+mod awaited_replicas;
+#[cfg(test)]
+mod awaited_replicas_test;
 mod brokers;
 #[cfg(test)]
 mod brokers_test;

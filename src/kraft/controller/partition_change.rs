@@ -260,7 +260,7 @@ impl PartitionChangeBuilder<'_> {
             self.isr = vec![leader];
             elr.retain(|id| *id != leader);
         }
-        if self.compared.is_some() && self.isr.len() >= self.min_isr {
+        if self.isr.len() >= self.min_isr {
             // The leader commits records alone, which the others will lack.
             elr.clear();
         }

@@ -1,0 +1,85 @@
+//! Keeps the replicas for which a partition without a leader waits across a ClearElrRecord.
+//!
+//! That record removes the eligible leader replicas (ELR) and the last known leader. If the ISR is
+//! empty too, or becomes empty later, no replica is left that an ordinary election could choose.
+//! The partition would stay offline after all its replicas had returned.
+//!
+//! The ELR is cleared because a leader may now commit records that its members lack. A partition
+//! without a leader commits nothing, so its ELR stays valid until the next election. That election
+//! clears the ELR if the new leader can commit records alone (see `partition_change`).
+
+use std::collections::BTreeSet;
+
+use barnabas_metadata::image::topics::Partition;
+use barnabas_metadata::record::{PartitionChangeRecord, Record};
+
+use super::state::ControllerState;
+
+/// Where the metadata names the awaited replicas after a ClearElrRecord.
+#[derive(Clone, Copy)]
+pub(super) enum AwaitedIn {
+    /// In the ELR and the last known leader, as before.
+    Elr,
+    /// In the ISR, because eligible leader replicas are being disabled. While they are enabled,
+    /// this would be wrong: a crashed replica in the ISR would win a clean election.
+    Isr,
+}
+
+impl ControllerState {
+    /// Adds a change for each partition without a leader that a ClearElrRecord in `records` affects.
+    pub(super) fn keep_awaited_replicas(&self, records: &mut Vec<Record>, place: AwaitedIn) {
+        let cleared = BTreeSet::from_iter(records.iter().filter_map(cleared_topic));
+        if cleared.is_empty() {
+            return;
+        }
+        let mut topics = self.image.topics.sorted();
+        topics.retain(|it| cleared.contains("") || cleared.contains(&*it.name));
+        for topic in topics {
+            for (index, partition) in topic.partitions.iter().filter(|(_, it)| !it.has_leader()) {
+                let change = match place {
+                    AwaitedIn::Elr => restore_elr(partition),
+                    AwaitedIn::Isr => refill_isr(partition),
+                };
+                records.extend(change.map(|change| {
+                    Record::from(PartitionChangeRecord {
+                        topic_id: topic.id,
+                        partition_id: *index,
+                        ..change
+                    })
+                }));
+            }
+        }
+    }
+}
+
+/// The topic name in a ClearElrRecord. An empty one means all topics.
+fn cleared_topic(record: &Record) -> Option<&str> {
+    let Record::ClearElr(clear) = record else {
+        return None;
+    };
+    Some(&clear.topic_name)
+}
+
+/// The change that writes both cleared fields again, unless they were empty.
+fn restore_elr(partition: &Partition) -> Option<PartitionChangeRecord> {
+    let is_cleared = !partition.elr.is_empty() || !partition.last_known_elr.is_empty();
+    is_cleared.then(|| PartitionChangeRecord {
+        eligible_leader_replicas: Some(partition.elr.clone()),
+        last_known_elr: Some(partition.last_known_elr.clone()),
+        ..Default::default()
+    })
+}
+
+/// The change that gives an empty ISR the best of the awaited replicas.
+fn refill_isr(partition: &Partition) -> Option<PartitionChangeRecord> {
+    // The last leader is no longer eligible if it has crashed. It then counts only if no other
+    // replica is.
+    let elr = &partition.elr;
+    let last_leader = partition.last_known_elr.first();
+    let last_leader = last_leader.filter(|id| elr.is_empty() || elr.contains(id));
+    let member = last_leader.or_else(|| elr.first())?;
+    partition.isr.is_empty().then(|| PartitionChangeRecord {
+        isr: Some(vec![*member]),
+        ..Default::default()
+    })
+}
