@@ -3,9 +3,10 @@
 use std::time::Duration;
 
 use super::requests::{ElectLeaders, Election, Heartbeat, RegisterBroker};
+use super::state::MAX_ELECTIONS;
 use super::testkit::{
-    BrokerProcess, TestCluster, cluster_at_metadata_version, config, new_cluster, secs,
-    topic_on_brokers, uuid,
+    BrokerProcess, TestCluster, cluster_at_metadata_version, cluster_with_settings, config,
+    new_cluster, new_topic, secs, topic_on_brokers, uuid,
 };
 use barnabas_base::{DirectoryId, LeaderEpoch, NodeId};
 use barnabas_protocol::error::ErrorCode;
@@ -362,4 +363,26 @@ fn no_replica_stays_eligible_beside_a_leader_that_commits_alone() {
     cluster.runs(1, &[(one, Some(SHORT)), (two, Some(LONG))]);
     assert_eq!(cluster.outcome(), clean_election_of(2));
     assert_eq!(cluster.partition("t", 0).elr, []);
+}
+
+#[test]
+fn partitions_beyond_the_limit_of_one_round_get_leaders_without_another_heartbeat() {
+    let mut cluster = cluster_with_settings(|it| it.comparison_timeout = secs(2));
+    for id in 1..=2 {
+        cluster.start_broker(id, -1);
+    }
+    let count = i32::try_from(MAX_ELECTIONS).unwrap() + 1;
+    cluster.create_topic(new_topic("t", count, 2)).unwrap();
+    cluster.story.reloads();
+    let led = |cluster: &TestCluster| {
+        let has_leader = |index: &i32| cluster.partition("t", *index).has_leader();
+        (0..count).filter(has_leader).count()
+    };
+
+    // No broker describes its logs, so all elections are due at the same moment.
+    let brokers = [1, 2].map(|id| (cluster.registers(id), None));
+    cluster.runs_with(1, &brokers, |heartbeat| heartbeat.want_fence = false);
+    assert_eq!(led(&cluster), 0);
+    cluster.story.sleeps(secs(2));
+    assert_eq!(led(&cluster), MAX_ELECTIONS + 1);
 }

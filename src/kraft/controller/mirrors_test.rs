@@ -162,3 +162,17 @@ fn a_request_changes_a_link_once_and_limits_the_id_of_its_source() {
     assert_eq!(cluster.partition("t", 0).partition_epoch.0, 1);
     cluster.check_reload();
 }
+
+#[test]
+fn no_link_changes_if_the_partitions_of_all_topics_exceed_the_limit_of_a_request() {
+    let mut cluster = cluster(true);
+    let large = cluster.create_topic(new_topic("large", 9998, 1)).unwrap();
+    let first = cluster.link_change(Begin, 1);
+    let second = LinkChange {
+        topic: large.topic_id,
+        ..cluster.link_change(Begin, 1)
+    };
+    let refused = cluster.send(AlterMirrors(vec![first, second]));
+    assert_eq!(refused.unwrap_err().code, ErrorCode::PolicyViolation);
+    assert_eq!(cluster.story.machine.image().mirror_links().count(), 0);
+}

@@ -317,3 +317,34 @@ fn a_topic_that_a_request_names_twice_gets_no_partitions() {
     );
     assert_eq!(cluster.story.take_records().len(), 1);
 }
+
+#[test]
+fn no_partition_is_placed_while_all_brokers_are_fenced() {
+    let (mut cluster, [one]) = cluster_with_brokers([1]);
+    cluster.shut_down(one);
+    let refusal = cluster.create_topic(new_topic("t", 1, 1)).unwrap_err();
+    assert_eq!(refusal.code, InvalidReplicationFactor);
+    let text = "Unable to replicate the partition 1 time(s): All brokers are currently fenced";
+    assert!(refusal.message_or_default().starts_with(text));
+}
+
+#[test]
+fn no_topic_grows_if_the_new_partitions_of_all_exceed_the_limit_of_a_request() {
+    let (mut cluster, [_]) = cluster_with_brokers([1]);
+    let topics = ["a", "b"].map(|name| {
+        cluster.create_topic(new_topic(name, 1, 1)).unwrap();
+        NewPartitions {
+            name: name.to_owned(),
+            count: 5002,
+            assignments: None,
+        }
+    });
+    let request = CreatePartitions {
+        topics: topics.into(),
+        validate_only: false,
+        quota: Default::default(),
+    };
+    let message = "Unable to perform excessively large batch operation.";
+    assert_refused(cluster.send(request), PolicyViolation, message);
+    assert!(cluster.story.machine.image().partition("a", 1).is_none());
+}
