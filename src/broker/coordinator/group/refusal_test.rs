@@ -6,7 +6,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 
 use super::consumer::testkit::{group_with_topic, heartbeat_request, join_request};
-use super::machine::GroupMachine;
+use super::machine::{GroupMachine, Settings};
 use super::requests::{CommitOffsets, DeleteTopicOffsets};
 use super::scenario::{GroupScenario, TOPIC, arc, new_group, secs, stable_group};
 use barnabas_protocol::error::ErrorCode;
@@ -19,6 +19,19 @@ impl GroupScenario {
     fn disk_is_full(&mut self, is_full: bool) {
         let error = is_full.then_some(REFUSED);
         self.scenario.refuses_appends(error);
+    }
+
+    fn memory_is_short(&mut self, is_short: bool) {
+        let settings = &mut self.scenario.machine.settings;
+        let [for_view, for_uuid, for_size] = [(); 3].map(|()| settings.clone());
+        *settings = Arc::new(Settings {
+            options: settings.options.clone(),
+            view: Box::new(move || (for_view.view)()),
+            uuid: Box::new(move || (for_uuid.uuid)()),
+            record_fits: Box::new(move |record| (for_size.record_fits)(record)),
+            has_memory_for: Box::new(move |_| !is_short),
+            keeps_history: settings.keeps_history.clone(),
+        });
     }
 
     /// Sends a request whose records are refused.
@@ -168,6 +181,42 @@ fn a_regex_is_resolved_again_after_its_topics_were_refused() {
     group.consumer_heartbeats("a", 1);
     assert!(group.resolves_regexes());
     assert_eq!(group.consumer_heartbeats("a", 1), "2 = t:0,1,2,3");
+}
+
+#[test]
+fn a_lack_of_memory_keeps_new_members_out_and_present_ones_in() {
+    let mut group = group_with_topic(&[]);
+    assert_eq!(group.joins_consumer("a", &["t"]), "1 = t:0,1,2,3");
+    group.memory_is_short(true);
+    let (code, _) = group.refusal_of(join_request("b", &["t"]));
+    assert_eq!(code, ErrorCode::CoordinatorNotAvailable);
+    assert_eq!(group.consumer_heartbeats("a", 1), "1");
+    assert_eq!(group.state_and_epoch(), "Stable 1");
+}
+
+#[test]
+fn a_regex_finds_a_new_topic_once_there_is_memory_for_it() {
+    let mut group = group_with_topic(&[]);
+    let mut join = join_request("a", &[]);
+    join.topics = None;
+    join.regex = Some(arc("t.*"));
+    group.sends_heartbeat(join);
+    assert!(group.resolves_regexes());
+    assert_eq!(group.consumer_heartbeats("a", 1), "2 = t:0,1,2,3");
+    group.grow_topic("t2", 1);
+    group.sleeps(secs(11));
+    group.consumer_heartbeats("a", 2);
+    group.memory_is_short(true);
+    assert!(group.resolves_regexes());
+    group.memory_is_short(false);
+
+    // The next attempt keeps the usual distance, but needs no further change of the metadata.
+    group.consumer_heartbeats("a", 2);
+    assert!(!group.resolves_regexes());
+    group.sleeps(secs(11));
+    group.consumer_heartbeats("a", 2);
+    assert!(group.resolves_regexes());
+    assert_eq!(group.consumer_heartbeats("a", 2), "3 = t:0,1,2,3 t2:0");
 }
 
 #[test]

@@ -394,6 +394,14 @@ impl GroupMachine {
         let draft = heartbeat::apply_resolved_regexes(group, req.resolved, req.version, &inputs);
         if let Err(refusal) = self.check_size(&draft.records) {
             warn!(group = %req.group, %refusal, "resolved topics do not fit a record");
+            // A lack of memory passes without a change of the metadata. So this attempt counts as
+            // one with older metadata, which a heartbeat repeats after the usual interval.
+            if refusal.code == ErrorCode::CoordinatorNotAvailable
+                && let Some(known) = self.refresh_states.get_mut(&req.group)
+                && let Some(attempt) = &mut known.resolved
+            {
+                attempt.version -= 1;
+            }
             return;
         }
         let cause = (draft.group.epoch != group.epoch).then(|| Cause::new(Reason::TopicsChanged));
