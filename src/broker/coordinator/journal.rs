@@ -350,7 +350,9 @@ fn finish(batch: BatchBuilder) -> Bytes {
 mod tests {
     use super::super::group::records::{GroupRecord, OffsetCommitKey, OffsetCommitValue};
     use super::*;
+    use crate::testkit::{NODE_ID, OFFSETS_TOPIC_ID, TestGroupNode};
     use barnabas_base::ProducerId;
+    use barnabas_metadata::record::PartitionChangeRecord;
     use barnabas_protocol::records::batch::Batch;
     use barnabas_protocol::records::batch::Batches;
     use barnabas_protocol::records::compress::Codec;
@@ -397,6 +399,26 @@ mod tests {
             entries = &entries[count..];
         }
         built
+    }
+
+    #[tokio::test]
+    async fn a_journal_appends_nothing_after_its_epoch_even_if_this_node_leads_again() {
+        let mut node = TestGroupNode::start(&[]);
+        let partition = node.replicas.partition(OFFSETS_TOPIC_ID, 0).unwrap();
+        let mut journal = PartitionJournal::new(partition, LeaderEpoch(0), Compression::default());
+        let entries = [JournalEntry::Record(commit(0))];
+        assert!(matches!(journal.append(&entries, false).await, Ok(1)));
+        let election = PartitionChangeRecord {
+            topic_id: OFFSETS_TOPIC_ID,
+            partition_id: 0,
+            leader: NODE_ID,
+            ..Default::default()
+        };
+        let (image, changes) = node.apply_metadata(&[election.into()]);
+        node.replicas.apply_metadata_changes(&image, &changes);
+        let appended = journal.append(&entries, false).await;
+        assert!(matches!(appended, Err(NotAppended::LeadershipLost)));
+        assert_eq!(journal.end_offset(), 1);
     }
 
     #[test]

@@ -27,12 +27,18 @@
 pub mod dead_letters;
 pub mod entry;
 mod epoch_ends;
+#[cfg(test)]
+mod epoch_ends_test;
 mod failover;
+#[cfg(test)]
+mod fake_broker;
 pub mod group;
 pub mod group_coordinator;
 pub mod hosted;
 mod journal;
 pub mod lag;
+#[cfg(test)]
+mod lag_test;
 pub mod leaders;
 pub mod load;
 mod lost_state;
@@ -52,5 +58,7 @@ pub mod share_state;
 pub mod testkit;
 pub mod txn;
 pub mod txn_coordinator;
+#[cfg(test)]
+mod txn_coordinator_test;
 
 pub use self::journal::marker_batch;

@@ -12,6 +12,8 @@
 
 mod batch;
 mod writer;
+#[cfg(test)]
+mod writer_test;
 
 pub use batch::{Cause, DeadRange};
 pub use writer::DeadLetterWriter;

@@ -2,6 +2,9 @@
 
 use std::sync::Arc;
 
+use kafka_protocol::messages::{WriteTxnMarkersRequest, WriteTxnMarkersResponse};
+
+use crate::fake_broker::{FakeBroker, OTHER_NODE, in_small_steps, remote_topic};
 use crate::testkit::{NODE_ID, TestGroupNode, new_topic_records, topic_id};
 use crate::txn::requests::{AddMode, AddPartitions, EndTransaction, InitProducer, ProducerEpoch};
 use crate::txn_coordinator::TxnCoordinator;
@@ -126,4 +129,45 @@ async fn a_commit_or_a_deleted_topic_does_not_make_a_producer_wait() {
     // The open transaction has this partition, so its abort will reach it.
     assert_eq!(add(&coordinator, FIRST, "t").await, ErrorCode::None);
     assert_eq!(add(&coordinator, FIRST, "deleted").await, ErrorCode::None);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_broker_that_ignores_the_inquiry_does_not_make_a_producer_wait() {
+    let (mut node, _) = after_election().await;
+    let kafka = FakeBroker::start(&node.tasks, |_: &WriteTxnMarkersRequest| {
+        WriteTxnMarkersResponse::default()
+    });
+    node.apply_metadata(&[kafka.registration()]);
+    node.apply_metadata(&remote_topic("u", 3, 1, OTHER_NODE));
+    let coordinator = node.new_txn_coordinator();
+    coordinator.partial_aborts.insert("x".into(), FIRST);
+    let added = in_small_steps(add(&coordinator, FIRST, "u")).await;
+    assert_eq!(added, ErrorCode::None);
+    assert_eq!(kafka.take_requests().len(), 1);
+}
+
+#[tokio::test(start_paused = true)]
+async fn no_log_is_searched_while_the_partial_abort_still_lacks_a_marker() {
+    let (mut node, _) = after_election().await;
+    let other = FakeBroker::start(&node.tasks, |_: &WriteTxnMarkersRequest| {
+        WriteTxnMarkersResponse::default()
+    });
+    node.apply_metadata(&[other.registration()]);
+    node.apply_metadata(&remote_topic("u", 3, 1, OTHER_NODE));
+    let coordinator = node.new_txn_coordinator();
+    assert_eq!(add(&coordinator, FIRST, "t").await, ErrorCode::None);
+    let abort = EndTransaction {
+        transactional_id: "x".into(),
+        producer: FIRST,
+        commit: false,
+        bumps_epoch: false,
+        unused_id: None,
+    };
+    coordinator.send("x", abort).await.unwrap().unwrap();
+    coordinator.partial_aborts.insert("x".into(), FIRST);
+
+    // The topic `t` has no leader, so the abort stays prepared.
+    let added = in_small_steps(add(&coordinator, FIRST, "u")).await;
+    assert_eq!(added, ErrorCode::ConcurrentTransactions);
+    assert!(other.take_requests().is_empty());
 }

@@ -12,9 +12,12 @@ use super::machine_test::{key, write};
 use super::ranges::tests::range;
 use super::requests::{InitializeState, ReadState, WriteState};
 use super::writes::{PendingWrite, WriteQueues};
+use crate::fake_broker::remote_topic;
 use crate::testkit::{TestGroupNode, new_topic_records, topic_id};
 use barnabas_base::LeaderEpoch;
 use barnabas_metadata::names::SHARE_GROUP_STATE_TOPIC;
+use barnabas_metadata::record::NO_LEADER;
+use barnabas_os::clock;
 use barnabas_os::tasks::Tasks;
 use barnabas_protocol::error::ErrorCode;
 
@@ -110,6 +113,21 @@ async fn requests_fail_in_the_end_if_the_topic_cannot_be_created() {
                 .contains(SHARE_GROUP_STATE_TOPIC)
         );
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn requests_wait_for_a_leader_of_their_coordinator_before_they_fail() {
+    let mut node = TestGroupNode::start(&[]);
+    node.apply_metadata(&remote_topic(SHARE_GROUP_STATE_TOPIC, 2, 1, NO_LEADER));
+    let persister = node.new_persister();
+    let started = clock::now();
+    let written = persister.write(write(key(0), 0, &[])).await;
+    let initialized = persister.initialize(vec![initial(0)]).await.remove(0);
+    for refusal in [written.unwrap_err(), initialized.unwrap_err()] {
+        assert_eq!(refusal.code, ErrorCode::CoordinatorNotAvailable);
+    }
+    let waited = (clock::now() - started).as_secs();
+    assert!((29..=31).contains(&waited), "{waited}");
 }
 
 #[tokio::test]
