@@ -263,6 +263,31 @@ fn a_cancellation_that_loses_records_counts_as_an_unclean_election() {
 }
 
 #[test]
+fn a_cancellation_prefers_an_eligible_leader_replica_to_the_first_replica() {
+    let (mut cluster, [one, two, _, _]) = cluster_with_brokers([1, 2, 3, 4]);
+    let mut topic = topic_on_brokers("t", [1, 2]);
+    topic.configs = vec![
+        config("unclean.leader.election.enable", "true"),
+        config("min.insync.replicas", "2"),
+    ];
+    cluster.create_topic(topic).unwrap();
+    cluster.reassign("t", Some(node_ids([3, 4]))).unwrap();
+    let isr = [(1, -1), (2, -1), (3, -1)];
+    cluster.alter_isr(one, "t", &isr).unwrap();
+    // The brokers 2 and 3 commit records without broker 1.
+    for broker in [one, two] {
+        cluster.shut_down(broker);
+        cluster.start_broker(broker.id.0, broker.epoch);
+    }
+    assert_eq!(cluster.partition("t", 0).isr, node_ids([3]));
+
+    cluster.reassign("t", None).unwrap();
+    let partition = cluster.partition("t", 0);
+    assert_eq!(partition.leader, two.id);
+    assert!(partition.unclean_elections.is_empty());
+}
+
+#[test]
 fn a_cancellation_that_elects_an_eligible_leader_replica_loses_nothing() {
     let configs = [
         ("unclean.leader.election.enable", "true"),

@@ -99,7 +99,10 @@ impl ControllerState {
             let name = &topic.name;
             let refuse =
                 |message: String| Refusal::new(ErrorCode::InvalidReplicaAssignment, message);
-            let first = replicas.first().ok_or_else(|| {
+            // Kafka takes the first replica, although an eligible one has all committed records.
+            let is_down = |id: &NodeId| !self.image.brokers.is_active(*id);
+            let rank = |id: &&NodeId| (!partition.elr.contains(id), is_down(id));
+            let best = replicas.iter().min_by_key(rank).ok_or_else(|| {
                 let message = "Invalid replica assignment: addingReplicas contains all replicas.";
                 refuse(message.to_owned())
             })?;
@@ -111,8 +114,8 @@ impl ControllerState {
                      require an unclean leader election."
                 )));
             }
-            isr.push(*first);
-            loses_records = !partition.elr.contains(first);
+            isr.push(*best);
+            loses_records = !partition.elr.contains(best);
         }
         let mut change = self.build_partition_change(topic, index, partition, |change| {
             change.election = self.election_for_topic(&topic.name);
