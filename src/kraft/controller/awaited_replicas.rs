@@ -72,9 +72,11 @@ fn restore_elr(partition: &Partition) -> Option<PartitionChangeRecord> {
 
 /// The change that gives an empty ISR the best of the awaited replicas.
 fn refill_isr(partition: &Partition) -> Option<PartitionChangeRecord> {
+    // A controller of Kafka leaves a replica in the ELR after a reassignment has removed it.
+    let mut elr = partition.elr.clone();
+    elr.retain(|id| partition.replicas.contains(id));
     // The last leader is no longer eligible if it has crashed. It then counts only if no other
     // replica is.
-    let elr = &partition.elr;
     let last_leader = partition.last_known_elr.first();
     let last_leader = last_leader.filter(|id| elr.is_empty() || elr.contains(id));
     let member = last_leader.or_else(|| elr.first())?;
@@ -82,4 +84,23 @@ fn refill_isr(partition: &Partition) -> Option<PartitionChangeRecord> {
         isr: Some(vec![*member]),
         ..Default::default()
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::testkit::{cluster_with_brokers, node_ids, topic_on_brokers};
+
+    #[test]
+    fn a_former_replica_is_not_awaited() {
+        let (mut cluster, [one, two, _]) = cluster_with_brokers([1, 2, 3]);
+        cluster.create_topic(topic_on_brokers("t", [1, 2])).unwrap();
+        cluster.shut_down(one);
+        cluster.shut_down(two);
+        let partition = Partition {
+            elr: node_ids([3]),
+            ..Partition::clone(&cluster.partition("t", 0))
+        };
+        assert_eq!(refill_isr(&partition).unwrap().isr, Some(vec![two.id]));
+    }
 }
