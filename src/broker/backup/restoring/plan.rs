@@ -11,6 +11,7 @@ use crate::fault::Fault;
 use barnabas_base::{DirectoryId, LeaderEpoch, NodeId, PartitionEpoch, ProducerId, TopicId};
 use barnabas_metadata::image::MetadataImage;
 use barnabas_metadata::image::configs::ResourceType;
+use barnabas_metadata::image::topics::UNCLEAN_ELECTIONS_MAX;
 use barnabas_metadata::names::REMOTE_LOG_METADATA_TOPIC;
 use barnabas_metadata::own_topics::is_internal_for_tools;
 use barnabas_metadata::record::{ConfigRecord, Record, UncleanElection};
@@ -140,10 +141,12 @@ impl Layout {
                     // In an incomplete cut, the offset of a group may be beyond the end of its
                     // partition. An unclean election has the same effect, so recording one makes
                     // the group coordinator lower such offsets.
-                    it.unclean_elections.push(UncleanElection {
+                    let elections = &mut it.unclean_elections;
+                    elections.push(UncleanElection {
                         leader_epoch: LeaderEpoch(leader_epoch.0 + 1),
                         timestamp: now_ms,
                     });
+                    elections.drain(..elections.len().saturating_sub(UNCLEAN_ELECTIONS_MAX));
                 }
                 number += 1;
             }
@@ -158,6 +161,78 @@ impl Layout {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::cut::SavedMetadata;
+    use crate::testkit::{cut, topic_id};
+    use barnabas_metadata::image::topics::{Partition, PositionAge};
+    use barnabas_metadata::record::{PartitionRecord, TopicRecord};
+
+    /// The leader epoch with which the restored cluster begins.
+    const EPOCH: LeaderEpoch = LeaderEpoch(1000);
+
+    /// Restores a partition that has had unclean elections in these leader epochs.
+    fn restored_partition(elections: &[i32], is_complete: bool) -> Partition {
+        let topic = TopicRecord {
+            name: "t".into(),
+            topic_id: topic_id(1),
+        };
+        let elections = elections.iter().map(|epoch| UncleanElection {
+            leader_epoch: LeaderEpoch(*epoch),
+            timestamp: 0,
+        });
+        let partition = PartitionRecord {
+            topic_id: topic_id(1),
+            partition_id: 0,
+            replicas: vec![NodeId(1)],
+            unclean_elections: elections.collect(),
+            ..PartitionRecord::default()
+        };
+        let saved = image_of(&[topic.into(), partition.into()]).unwrap();
+        let mut cut = cut(1, &[]);
+        cut.is_complete = is_complete;
+        cut.set_metadata(&SavedMetadata::of(&saved), 0);
+        let layout = Layout {
+            voters: vec![NodeId(1)],
+            brokers: vec![NodeId(1)],
+            default_replicas: 1,
+        };
+        let restore = Restore {
+            cut: cut.name().to_string(),
+            epoch: EPOCH,
+            metadata_offset: 0,
+            is_rehearsal: false,
+            outage_ms: 0..i64::MAX,
+        };
+        let image = layout.image(&cut, &restore, 0).unwrap();
+        Partition::clone(image.partition("t", 0).unwrap())
+    }
+
+    /// The epoch at whose end the log may have lost records, for an offset committed in `epoch`.
+    fn doubtful_epoch(partition: &Partition, epoch: LeaderEpoch) -> Option<LeaderEpoch> {
+        let election = partition.election_after(PositionAge {
+            leader_epoch: epoch,
+            current_leader_epoch: epoch,
+            timestamp: 0,
+        });
+        election.map(|it| it.previous_epoch())
+    }
+
+    #[test]
+    fn only_the_offsets_in_an_incomplete_cut_are_checked_against_the_restored_logs() {
+        let complete = restored_partition(&[], true);
+        assert_eq!(doubtful_epoch(&complete, LeaderEpoch(5)), None);
+        let incomplete = restored_partition(&[], false);
+        assert_eq!(doubtful_epoch(&incomplete, LeaderEpoch(5)), Some(EPOCH));
+        assert_eq!(doubtful_epoch(&incomplete, LeaderEpoch(EPOCH.0 + 1)), None);
+    }
+
+    #[test]
+    fn an_offset_from_before_all_remembered_elections_stays_doubtful_after_a_restore() {
+        let elections = Vec::from_iter((20..).take(UNCLEAN_ELECTIONS_MAX));
+        let partition = restored_partition(&elections, false);
+        let early = LeaderEpoch(5);
+        assert_eq!(doubtful_epoch(&partition, early), Some(early));
+        assert_eq!(doubtful_epoch(&partition, LeaderEpoch(500)), Some(EPOCH));
+    }
 
     #[test]
     fn replicas_fit_the_size_of_the_new_cluster() {
