@@ -101,13 +101,17 @@ impl StateMachine {
     }
 
     /// Captures the current image for a snapshot, and restarts the count towards the next one.
+    /// During a metadata transaction there is no such image, and the snapshot stays due.
     fn snapshot_writer(&mut self) -> SnapshotWriter {
-        self.bytes_since_snapshot = 0;
-        self.last_snapshot = clock::now();
+        let image = self.loader.image_for_snapshot();
+        if image.is_some() {
+            self.bytes_since_snapshot = 0;
+            self.last_snapshot = clock::now();
+        }
         let position = self.loader.position();
         SnapshotWriter {
             shared: Arc::clone(&self.shared),
-            image: self.loader.image_for_snapshot(),
+            image,
             id: position.id,
             last_timestamp: position.last_timestamp,
             applied: self.applied,
@@ -271,5 +275,54 @@ impl SnapshotWriter {
             voters: voters.clone(),
             metadata_version,
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::quorum_test::option_record;
+    use crate::raft::entry::EntryContent;
+    use crate::testkit::{open_shared, settings, snapshot_id, write_segment};
+    use barnabas_metadata::record::{BeginTransactionRecord, EndTransactionRecord, Record};
+    use barnabas_os::testkit::TempDir;
+
+    #[tokio::test]
+    async fn a_snapshot_that_is_due_in_a_metadata_transaction_follows_its_end() {
+        let records: [Record; 3] = [
+            BeginTransactionRecord::default().into(),
+            option_record("a", "x".repeat(1000)),
+            EndTransactionRecord::default().into(),
+        ];
+        let mut log = Vec::new();
+        let mut entries = Vec::new();
+        for (index, record) in (0_u64..).zip(records) {
+            let mut batch = control::metadata_batch(&[record], MetadataVersion::NEWEST, 0);
+            control::set_offset_and_epoch(&mut batch, index.cast_signed(), 1);
+            log.extend_from_slice(&batch);
+            entries.push(Entry {
+                id: log_id(1, index),
+                content: EntryContent::Stored(batch.into(), None),
+            });
+        }
+        let dir = TempDir::new();
+        write_segment(dir.path(), 0, &log);
+        let mut settings = settings(dir.path());
+        settings.bytes_between_snapshots = 1000;
+        let shared = open_shared(&settings);
+        let loader = MetadataLoader::new(shared.images.clone());
+        let mut machine = StateMachine::new(shared.clone(), loader);
+
+        machine.apply_entries(&entries[..2]).unwrap();
+        assert!(machine.is_snapshot_due());
+        let built = machine.snapshot_writer().build().await.unwrap();
+        assert_eq!(built.meta.last_log_id, None);
+        assert_eq!(snapshot::list(shared.disk, &shared.dir).unwrap(), []);
+
+        machine.apply_entries(&entries[2..]).unwrap();
+        assert!(machine.is_snapshot_due());
+        let built = machine.snapshot_writer().build().await.unwrap();
+        assert_eq!(built.snapshot, snapshot_id(3, 1));
+        assert!(!machine.is_snapshot_due());
     }
 }
