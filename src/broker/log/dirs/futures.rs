@@ -116,8 +116,13 @@ impl LogDirs {
         self.logs.write().insert(partition.clone(), handle);
         let before = present.dir;
         let deleted = before.delete(&mut copy).and_then(|deleted| {
-            before.set_cleaner_offset(partition, None)?;
-            before.sync().map(|()| deleted)
+            let reset = before.reset_cleaner_offset(partition);
+            match reset.and_then(|()| before.sync()) {
+                // The next checkpoint syncs the directory. A crash before that can bring the old
+                // log back, and the start then chooses between the two.
+                Err(fault) if fault.is_transient() => Ok(deleted),
+                synced => synced.map(|()| deleted),
+            }
         });
         drop(copy);
         Some(Ok(ReplacedLog {

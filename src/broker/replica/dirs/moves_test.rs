@@ -31,7 +31,7 @@ use barnabas_metadata::record::{PartitionChangeRecord, PartitionRecord, Record, 
 use barnabas_os::clock;
 use barnabas_os::disk::Disk;
 use barnabas_os::random::TestRng;
-use barnabas_os::sim_disk::{self, Failure, OperationLog};
+use barnabas_os::sim_disk::{self, Failure, Lack, OperationLog};
 use barnabas_os::tasks::Tasks;
 use barnabas_os::testkit::TempDir;
 use barnabas_protocol::records::build::BatchBuilder;
@@ -812,12 +812,25 @@ fn a_disk_failure_during_a_move_loses_no_records() {
     }
 }
 
+fn set_cleaner_offset(node: &TestNode, offset: i64) {
+    let dir = node.partition().dir();
+    dir.set_cleaner_offset(&topic_partition(), Some(offset))
+        .unwrap();
+}
+
+/// The cleaner offset of the partition in each log directory.
+fn cleaner_offsets(node: &TestNode) -> Vec<Option<i64>> {
+    let dirs = node.manager.dirs().dirs().into_iter();
+    dirs.map(|dir| dir.cleaned_to(&topic_partition())).collect()
+}
+
 #[test]
 fn a_full_disk_at_any_step_only_delays_a_move() {
     for after in 0.. {
         let dir = TempDir::in_memory();
         let node = TestNode::start(dir.path(), None, 0);
         node.append(3);
+        set_cleaner_offset(&node, 2);
         let all = batches(&node.partition());
         sim_disk::start_recording_in(dir.path()).unwrap();
         sim_disk::fail_after(after, Failure::Full);
@@ -830,7 +843,40 @@ fn a_full_disk_at_any_step_only_delays_a_move() {
         let journal = sim_disk::stop_recording();
         assert_eq!(node.dir_name(), "b", "after {after}");
         assert_eq!(batches(&node.partition()), all, "after {after}");
+        assert_eq!(cleaner_offsets(&node), [None, Some(2)], "after {after}");
         if journal.len() <= journal.initial_len() + after {
+            return;
+        }
+    }
+}
+
+#[test]
+fn a_lack_of_descriptors_at_any_step_only_delays_a_move() {
+    for opens_left in 0.. {
+        let dir = TempDir::in_memory();
+        let node = TestNode::start(dir.path(), None, 0);
+        node.append(3);
+        set_cleaner_offset(&node, 2);
+        let all = batches(&node.partition());
+        sim_disk::start_recording_in(dir.path()).unwrap();
+        sim_disk::set_lack(Some(Lack::Descriptors { opens_left }));
+        let started = node.request_move(&node.path(1));
+        assert!(matches!(started, Ok(()) | Err(DirMoveFault::NotStarted)));
+        node.complete_move();
+        let has_sufficed = Disk.sync_dir(dir.path()).is_ok();
+        sim_disk::set_lack(None);
+        assert!(!node.manager.dirs().has_offline(), "{opens_left}");
+
+        assert_eq!(node.request_move(&node.path(1)), Ok(()), "{opens_left}");
+        node.complete_move();
+        node.remove_deleted_files();
+        sim_disk::stop_recording();
+        assert_eq!(node.dir_name(), "b", "{opens_left}");
+        let left = partition_dirs_in(&dir.path().join("a"));
+        assert!(left.is_empty(), "{opens_left}: {left:?}");
+        assert_eq!(batches(&node.partition()), all, "{opens_left}");
+        assert_eq!(cleaner_offsets(&node), [None, Some(2)], "{opens_left}");
+        if has_sufficed {
             return;
         }
     }
