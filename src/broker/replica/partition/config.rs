@@ -177,32 +177,10 @@ pub(crate) fn partition_config(
     let topic_overrides =
         topic_overrides.map_or_else(OptionValues::new, |own| OptionValues::clone(own));
     let mut config = read_partition_config(current, &topic_overrides).unwrap_or_else(|| {
-        // A later release may have stored settings that this one does not support.
-        warn!(
-            topic,
-            "cannot parse the configuration of this topic, using the broker's defaults"
-        );
-        // Without this option, a tiered log would give up its remote records.
-        let mut kept = topic_overrides.clone();
-        kept.retain(|name, _| name == "remote.storage.enable");
-        // The default retention could delete the only copy of remote records.
-        if !kept.is_empty() {
-            kept.extend(
-                ["retention.ms", "retention.bytes"].map(|name| (name.to_owned(), "-1".to_owned())),
-            );
-        }
-        read_partition_config(current, &kept)
-            .or_else(|| read_partition_config(current, &OptionValues::new()))
-            .expect("the broker's own options were read at its start")
+        let usable = usable_options(&current.config, topic, &topic_overrides);
+        read_partition_config(current, &usable)
+            .expect("each option is parsed by itself, and the broker's were read at its start")
     });
-    // `flush.messages=1` applies even if another option of the topic cannot be parsed, because
-    // `synced_topics` lists the topic as one that syncs every record.
-    if topic_overrides
-        .get(FLUSH_MESSAGES)
-        .is_some_and(|it| is_one(it))
-    {
-        Arc::make_mut(&mut config.log).flush_messages = 1;
-    }
     config.mirror = MirrorConfig::of(image, topic);
     if let Some(restore) = image.restore() {
         let log = Arc::make_mut(&mut config.log);
@@ -237,6 +215,44 @@ pub(crate) fn partition_config(
         log.delete = true;
     }
     config
+}
+
+/// The options of a topic without those that cannot be parsed, which a later release may have
+/// stored. All others stay in force, because they decide which records are kept and how safely.
+fn usable_options(broker: &BrokerConfig, topic: &str, own: &OptionValues) -> OptionValues {
+    let mut usable = own.clone();
+    for (name, value) in own {
+        let alone = OptionValues::from([(name.clone(), value.clone())]);
+        if broker.topic_config(&alone).is_ok() {
+            continue;
+        }
+        warn!(
+            topic,
+            option = name,
+            "cannot parse an option of this topic, ignoring it"
+        );
+        usable.remove(name);
+        for (name, value) in substitutes_for(name) {
+            usable.insert((*name).to_owned(), (*value).to_owned());
+        }
+    }
+    usable
+}
+
+/// The options that stand in for one that cannot be parsed, where the broker's default could delete
+/// records that the topic is meant to keep.
+fn substitutes_for(name: &str) -> &'static [(&'static str, &'static str)] {
+    match name {
+        "cleanup.policy" => &[
+            ("cleanup.policy", "delete"),
+            ("retention.ms", "-1"),
+            ("retention.bytes", "-1"),
+        ],
+        "retention.ms" => &[("retention.ms", "-1")],
+        "retention.bytes" => &[("retention.bytes", "-1")],
+        "remote.storage.enable" => &[("remote.log.delete.on.disable", "false")],
+        _ => &[],
+    }
 }
 
 /// Combines the options of a topic with those of the broker; `None` if they cannot be parsed.
@@ -299,16 +315,29 @@ mod tests {
     }
 
     #[test]
-    fn an_invalid_option_gives_the_default_retention_only_to_an_untiered_topic() {
-        let year = ("retention.ms", "31536000000");
-        let untiered = with_invalid_option(&[year]);
-        assert_eq!(
-            [untiered.retention_ms, untiered.retention_bytes],
-            [1000, 2000]
-        );
-        let tiered = with_invalid_option(&[year, ("remote.storage.enable", "true")]);
+    fn an_invalid_option_leaves_the_others_in_force() {
+        let compacted = with_invalid_option(&[("cleanup.policy", "compact")]);
+        assert!(compacted.compact && !compacted.delete);
+        let tiered =
+            with_invalid_option(&[("retention.ms", "5000"), ("remote.storage.enable", "true")]);
         assert!(tiered.tiering.is_some());
-        assert_eq!([tiered.retention_ms, tiered.retention_bytes], [-1, -1]);
+        assert_eq!([tiered.retention_ms, tiered.retention_bytes], [5000, 2000]);
+        let options = [("segment.ms", "future"), ("min.insync.replicas", "3")];
+        let config = partition_config(&broker_options().current(), &image_with("t", &options), "t");
+        assert_eq!(config.isr_limits.min_in_sync, 3);
+    }
+
+    #[test]
+    fn an_invalid_policy_or_retention_deletes_no_records() {
+        for (invalid, retention) in [
+            ("cleanup.policy", [-1, -1]),
+            ("retention.ms", [-1, 30]),
+            ("retention.bytes", [1000, -1]),
+        ] {
+            let config = config_with("t", &[("retention.bytes", "30"), (invalid, "future")]);
+            assert_eq!([config.retention_ms, config.retention_bytes], retention);
+            assert!(!config.compact);
+        }
     }
 
     #[test]
@@ -318,8 +347,12 @@ mod tests {
     }
 
     #[test]
-    fn an_invalid_value_of_the_tiering_option_gives_the_defaults() {
-        let config = config_with("t", &[("remote.storage.enable", "future")]);
+    fn an_invalid_value_of_the_tiering_option_keeps_the_remote_records() {
+        let options = [
+            ("remote.storage.enable", "future"),
+            ("remote.log.delete.on.disable", "true"),
+        ];
+        let config = config_with("t", &options);
         assert!(config.tiering.is_none() && !config.deletes_remote_part);
     }
 
