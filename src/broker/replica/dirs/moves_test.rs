@@ -106,6 +106,7 @@ impl TestNode {
             ("log.dirs", list.join(",")),
             ("log.segment.bytes", "1048576".into()),
             ("log.index.size.max.bytes", "4096".into()),
+            ("num.recovery.threads.per.data.dir", "1".into()),
         ];
         let properties = properties.map(|(name, value)| (name.to_owned(), value));
         let (config, _) = BrokerConfig::from_properties(&properties).unwrap();

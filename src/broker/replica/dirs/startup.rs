@@ -168,6 +168,11 @@ impl ReplicaManager {
         duplicate: LogHandle,
         is_deleted: IsDeleted<'_>,
     ) {
+        // The directory may have failed over an earlier duplicate. Its other logs are then left
+        // alone, as if it had been offline from the start.
+        if self.dirs.dir(duplicate.dir.id()).is_none() {
+            return;
+        }
         let topic_partition = duplicate.log.lock().partition().clone();
         let Some(present) = self.dirs.log(&topic_partition) else {
             self.dirs.replace_log(&topic_partition, duplicate);

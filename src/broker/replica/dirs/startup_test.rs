@@ -8,6 +8,7 @@ use crate::fault::PartitionFault;
 use barnabas_base::DirectoryId;
 use barnabas_log::testkit::write_file;
 use barnabas_os::disk::Disk;
+use barnabas_os::sim_disk::{self, Failure};
 use barnabas_os::testkit::TempDir;
 
 const SEGMENT: &str = "00000000000000000000.log";
@@ -165,5 +166,30 @@ fn of_two_logs_the_newer_is_used_and_the_other_is_kept_if_the_metadata_names_it(
         assert_eq!(node.partition_dirs(), left, "{in_a:?} {in_b:?}");
         let used = format!("{}/t-0", node.dir_name());
         assert!(left.contains(&used.as_str()), "{in_a:?} {in_b:?}");
+    }
+}
+
+#[test]
+fn a_second_log_is_not_used_if_its_directory_fails_during_the_start() {
+    for after in 0.. {
+        let dir = TempDir::in_memory();
+        let [a, b] = paths(dir.path());
+        write_log(a, (0, 3));
+        let b = write_log(b, (0, 5));
+        // The start first sets `b/s-0` aside, which syncs that directory.
+        for path in paths(dir.path()) {
+            Disk.create_dir(&path.join("s-0")).unwrap();
+        }
+        sim_disk::start_recording_in(dir.path()).unwrap();
+        sim_disk::fail_after(after, Failure::Broken);
+        let node = TestNode::start(dir.path(), Some(b), 1);
+        let journal = sim_disk::stop_recording();
+        let dirs = node.manager.dirs();
+        for (name, log) in dirs.logs() {
+            assert!(dirs.dir(log.dir.id()).is_some(), "{name} after {after}");
+        }
+        if journal.len() <= journal.initial_len() + after {
+            return;
+        }
     }
 }
