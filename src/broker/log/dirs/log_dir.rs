@@ -588,6 +588,12 @@ impl LogDir {
         self.sync()
     }
 
+    /// Renames the directory of a log that cannot be opened to `-stray`.
+    pub fn mark_unopened_stray(&self, partition_dir: &PartitionDir) -> Result<(), Fault> {
+        self.rename_damaged(partition_dir, "-stray")?;
+        self.sync()
+    }
+
     /// Makes renamed and created partition directories durable.
     pub(crate) fn sync(&self) -> Result<(), Fault> {
         self.cache.disk().sync_dir(&self.path).with_path(&self.path)

@@ -252,6 +252,10 @@ impl ReplicaManager {
                     self.take_dir_offline(&dir, fault);
                     continue;
                 }
+                Err(fault) if original.is_none() && known.is_some() => {
+                    self.keep_damaged_future(&partition_dir, &dir, &fault);
+                    continue;
+                }
                 Err(fault) => {
                     warn!(partition = %topic_partition, %fault, "cannot open the future log of this partition, deleting it");
                     self.delete_dir_later(dir.deleted_dir(&partition_dir));
@@ -289,6 +293,24 @@ impl ReplicaManager {
             }
         }
         resumable_moves
+    }
+
+    /// Keeps a future log that cannot be opened and has no original, because it may be the only
+    /// copy of its records.
+    fn keep_damaged_future(&self, future: &PartitionDir, dir: &Arc<LogDir>, fault: &Fault) {
+        let partition = &future.partition;
+        if self.dirs.has_offline() {
+            // Under its present name, it also shows the next start that the original may be in an
+            // offline directory (see `may_have_offline_original`).
+            warn!(%partition, %fault, "cannot open the future log of this partition, keeping it while a log directory is offline");
+            return;
+        }
+        // Otherwise the partition may get an empty log, which the next start would take for the
+        // original.
+        warn!(%partition, %fault, data_at_risk = true, "cannot open the future log of this partition and there is no usable original, it is set aside as stray");
+        if let Err(fault) = dir.mark_unopened_stray(future) {
+            error!(%partition, %fault, "cannot set a stray log aside");
+        }
     }
 
     /// Whether the log of a replica may be in an offline directory, although the metadata names the

@@ -109,6 +109,43 @@ fn a_damaged_future_log_is_deleted_and_its_move_can_start_again() {
 }
 
 #[test]
+fn a_damaged_future_log_without_an_original_is_set_aside() {
+    let dir = TempDir::in_memory();
+    let [_, b] = stop_during_move(dir.path());
+    write_file(&future_dir(dir.path()).join(SEGMENT), &[b'x'; 200]);
+    Disk.remove_dir_all(&dir.path().join("a/t-0")).unwrap();
+    for epoch in [1, 2] {
+        let node = TestNode::start(dir.path(), Some(b), epoch);
+        node.remove_deleted_files();
+        assert_eq!(node.partition_dirs(), ["b/t-0", "b/t-0 stray"]);
+    }
+}
+
+#[test]
+fn a_damaged_future_log_keeps_an_empty_log_from_replacing_an_offline_original() {
+    let dir = TempDir::in_memory();
+    let [_, b] = stop_during_move(dir.path());
+    write_file(&future_dir(dir.path()).join(SEGMENT), &[b'x'; 200]);
+    let mount_point = dir.path().join("a");
+    let unmounted = dir.path().join("unmounted");
+    Disk.rename(&mount_point, &unmounted).unwrap();
+    write_file(&mount_point, b"no directory");
+    for epoch in [1, 2] {
+        let node = TestNode::start(dir.path(), Some(b), epoch);
+        node.remove_deleted_files();
+        assert!(is_offline(&node), "{epoch}");
+        node.manager.close_logs(7);
+    }
+
+    Disk.remove_file(&mount_point).unwrap();
+    Disk.rename(&unmounted, &mount_point).unwrap();
+    let node = TestNode::start(dir.path(), Some(b), 3);
+    node.remove_deleted_files();
+    assert_eq!(node.partition_dirs(), ["a/t-0"]);
+    assert_eq!(node.end(), 5);
+}
+
+#[test]
 fn a_future_log_beside_its_original_is_deleted() {
     let dir = TempDir::in_memory();
     let [_, b] = stop_during_move(dir.path());
