@@ -242,7 +242,6 @@ impl ReplicaManager {
             now_ms,
         };
         let future_log = self.dirs().create_future(new, dir)?;
-        log.copy_expired_producers(&mut future_log.log.lock());
         drop(log);
         info!(partition = %topic_partition, to = %dir.path().display(), "moving the replica to another log directory");
         **current_move = Some(ReplicaMove::new(future_log));
@@ -555,6 +554,12 @@ impl CopyJob<'_> {
                     .log
                     .lock()
                     .copy_from(log, COPY_BYTES, now_ms, &future_log.dir.watch)?;
+            if future_log.reader.size() == 0 {
+                // The copy has started over at the first record of the log, and has forgotten all
+                // producers. Its snapshots must include those whose records are deleted.
+                let original = self.partition.log.lock();
+                original.copy_expired_producers(&mut future_log.log.lock());
+            }
             throttle(copied);
             unflushed += copied;
             let here = future_log.reader.log_end_offset();

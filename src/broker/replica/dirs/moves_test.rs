@@ -599,6 +599,35 @@ fn producer_state_and_transactions_are_moved() {
     }
 }
 
+#[test]
+fn a_producer_whose_records_are_deleted_survives_a_move_and_a_crash() {
+    let dir = TempDir::in_memory();
+    let node = TestNode::start(dir.path(), None, 0);
+    let builder = BatchBuilder::new(0).producer(9, 0, 0);
+    let record = single(builder, clock::wall_ms(), None, Some(b"v"));
+    let now = AppendContext {
+        now_ms: clock::wall_ms(),
+        ..client_append(0)
+    };
+    node.partition().with_log(|log| {
+        log.append(&record, now).unwrap();
+        // These fill two segments, and the snapshot between them is all that knows the producer.
+        for _ in 0..2 {
+            log.append(&batch(1, 600_000), now).unwrap();
+        }
+        log.advance_log_start_offset(1).unwrap();
+    });
+    assert_eq!(node.request_move(&node.path(1)), Ok(()));
+    node.complete_move();
+    let b = node.id(1);
+    drop(node);
+
+    let node = TestNode::start(dir.path(), Some(b), 0);
+    assert_eq!(node.dir_name(), "b");
+    let retried = node.partition().with_log(|log| log.append(&record, now));
+    assert!(retried.unwrap().is_duplicate);
+}
+
 /// The state that a restart after a crash must restore.
 #[derive(Clone, Debug)]
 struct ExpectedState {
