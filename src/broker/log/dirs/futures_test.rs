@@ -148,6 +148,14 @@ fn a_copy_reaches_an_end_that_no_batch_records() {
     let copy = reopen(to.path(), small_segments(), true, 7);
     assert_eq!(copy.log_end_offset(), 7);
     assert_eq!(read_batches(&copy.reader()), read_batches(&original));
+    drop(copy);
+
+    for (recovery_point, end) in [(7, 7), (3, 3)] {
+        let mut copy = reopen(to.path(), small_segments(), false, recovery_point);
+        assert_eq!(copy.log_end_offset(), end);
+        copy_once(&mut copy, &original).unwrap();
+        assert_eq!(copy.log_end_offset(), 7);
+    }
 }
 
 #[test]

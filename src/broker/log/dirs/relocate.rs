@@ -123,7 +123,8 @@ impl Log {
         self.sync_new_dir()?;
 
         // No batch records the new end. An empty segment with that base offset preserves it across
-        // a restart.
+        // a clean stop. After a crash, the log ends with its last batch again, unless the
+        // checkpointed recovery point lies beyond that batch. No record is lost either way.
         self.roll(offset, now_ms)?;
         self.shared.set_log_end(offset);
         Ok(())
