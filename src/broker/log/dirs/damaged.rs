@@ -117,15 +117,16 @@ impl LogDirs {
             return Some(damaged.dir.id()) == wanted || self.log(partition).is_none();
         }
         match damaged.dir.rename_damaged(&damaged.partition_dir, "-stray") {
-            Ok(_) => {
+            Err(fault) if !fault.is_not_found() => {
+                error!(partition = %partition, %fault, "cannot rename a damaged log to -stray");
+                true
+            }
+            // The operator may have moved the directory away already.
+            Ok(_) | Err(_) => {
                 damaged.dir.set_unused_log_offsets(partition, None);
                 damaged.dir.mark_checkpoints_outdated();
                 self.damaged.write().remove(partition);
                 false
-            }
-            Err(fault) => {
-                error!(partition = %partition, %fault, "cannot rename a damaged log to -stray");
-                true
             }
         }
     }

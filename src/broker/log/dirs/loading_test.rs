@@ -6,6 +6,7 @@ use super::*;
 use crate::checkpoint::RECOVERY_POINTS;
 use crate::dirs::CreateLogError;
 use crate::testkit::*;
+use barnabas_base::{TopicId, Uuid};
 use barnabas_os::disk::Disk;
 use barnabas_os::sim_disk::{self, Lack};
 use barnabas_os::testkit::TempDir;
@@ -171,4 +172,19 @@ fn a_missing_log_stays_known_as_lost_although_the_checkpoints_are_missing_too() 
     let dir = open_log_dirs(&paths).dirs().remove(0);
     assert!(dir.has_checkpointed_records(&partition(0)));
     assert!(!dir.has_checkpointed_records(&partition(1)));
+}
+
+#[test]
+fn a_damaged_log_that_was_removed_does_not_block_a_new_topic_with_its_name() {
+    let root = TempDir::in_memory();
+    let dirs = open_log_dirs(&[root.path().to_owned()]);
+    let name = partition(0);
+    let old_topic = TopicId(Uuid::ONE);
+    dirs.create(new_log(&name, Some(old_topic)), None).unwrap();
+    assert!(dirs.take_log_offline(&name));
+    Disk.remove_dir_all(&root.path().join("t-0")).unwrap();
+    assert!(dirs.is_damaged(&name, old_topic, None));
+    let new_topic = TopicId(barnabas_os::random::random_uuid());
+    assert!(!dirs.is_damaged(&name, new_topic, None));
+    assert!(!dirs.has_damaged(&name));
 }
