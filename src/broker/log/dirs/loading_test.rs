@@ -3,12 +3,12 @@
 use std::path::Path;
 
 use super::*;
-use crate::checkpoint::RECOVERY_POINTS;
+use crate::checkpoint::{CLEANER_OFFSETS, RECOVERY_POINTS};
 use crate::dirs::CreateLogError;
 use crate::testkit::*;
 use barnabas_base::{TopicId, Uuid};
 use barnabas_os::disk::Disk;
-use barnabas_os::sim_disk::{self, Lack};
+use barnabas_os::sim_disk::{self, Failure, Lack};
 use barnabas_os::testkit::TempDir;
 
 fn options() -> LoadOptions<'static> {
@@ -187,4 +187,49 @@ fn a_damaged_log_that_was_removed_does_not_block_a_new_topic_with_its_name() {
     let new_topic = TopicId(barnabas_os::random::random_uuid());
     assert!(!dirs.is_damaged(&name, new_topic, None));
     assert!(!dirs.has_damaged(&name));
+}
+
+/// After a crash, the new log would count as compacted up to that offset.
+#[test]
+fn no_log_is_created_while_the_checkpoint_has_the_cleaner_offset_of_its_predecessor() {
+    let root = TempDir::in_memory();
+    let paths = [root.path().to_owned()];
+    let dirs = open_log_dirs(&paths);
+    let dir = dirs.dirs().remove(0);
+    let name = partition(0);
+    dir.set_cleaner_offset(&name, Some(5)).unwrap();
+    let stored = || Disk.read(&root.path().join(CLEANER_OFFSETS)).unwrap();
+    sim_disk::start_recording_in(root.path()).unwrap();
+    sim_disk::fail_after(0, Failure::Full);
+    dir.set_cleaner_offset(&name, None).unwrap_err();
+    sim_disk::fail_after(0, Failure::Full);
+    let created = dirs.create_lazily(new_log(&name, None), None);
+    sim_disk::stop_recording();
+    assert!(matches!(created, Err(CreateLogError::Blocked(_))));
+    assert_eq!(stored(), b"0\n1\nt 0 5\n");
+
+    dirs.create_lazily(new_log(&name, None), None).unwrap();
+    assert_eq!(stored(), b"0\n0\n");
+}
+
+#[test]
+fn a_directory_with_a_damaged_identity_fails_alone_and_gets_no_new_one() {
+    for content in [
+        &b"\xff\xfe"[..],
+        b"version=1\nnode",
+        b"version=2\n",
+        b"version=1\nnode.id=one\n",
+        b"version=1\ndirectory.id=QmFy\n",
+        b"version=1\ndirectory.id=AAAAAAAAAAAAAAAAAAAAAQ\n",
+    ] {
+        let root = TempDir::in_memory();
+        let paths = ["a", "b"].map(|it| root.path().join(it));
+        let file = paths[0].join("meta.properties");
+        Disk.create_dir(&paths[0]).unwrap();
+        write_file(&file, content);
+        let dirs = open_log_dirs(&paths).dirs();
+        let online = Vec::from_iter(dirs.iter().map(|it| it.path()));
+        assert_eq!(online, [paths[1].as_path()], "{}", content.escape_ascii());
+        assert_eq!(Disk.read(&file).unwrap(), content);
+    }
 }
