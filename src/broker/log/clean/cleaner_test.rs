@@ -11,9 +11,9 @@ use crate::log::Log;
 use crate::read::ReadRange;
 use crate::testkit::*;
 use barnabas_os::disk::Disk;
-use barnabas_os::sim_disk::{self, Failure};
+use barnabas_os::sim_disk::{self, Failure, Lack};
 use barnabas_os::testkit::TempDir;
-use barnabas_protocol::records::batch::Batches;
+use barnabas_protocol::records::batch::{BatchHeader, Batches, HEADER_LEN};
 use barnabas_protocol::records::build::BatchBuilder;
 use barnabas_protocol::records::record::Records;
 
@@ -530,4 +530,102 @@ fn a_segment_that_has_become_the_active_one_is_not_replaced() {
     let expected = [stored(0, "k", Some("v")), stored(1, "other", Some("new"))];
     assert_eq!(borrowed(&records(&log)), expected);
     reloads(&dir, log);
+}
+
+#[test]
+fn a_batch_with_malformed_records_stops_a_compaction_and_loses_nothing() {
+    let damages: [fn(&mut BatchHeader, &mut [u8]); 2] = [
+        |header, _| header.records_count = 3,
+        // The length of the first record reaches beyond the batch.
+        |_, records| records[0] = 0x7e,
+    ];
+    // The first pass reads the batch only if it is not compacted yet.
+    for cleaned_to in [None, Some(2)] {
+        for (at, damage) in damages.iter().enumerate() {
+            let dir = TempDir::in_memory();
+            let log = open(&dir);
+            let intact = keyed(&[("a", Some("old")), ("b", Some("only"))]);
+            let mut header = BatchHeader::parse(&intact).unwrap();
+            let mut records = intact[HEADER_LEN..].to_vec();
+            damage(&mut header, &mut records);
+            header.partition_leader_epoch = 0;
+            header.set_checksum(&records);
+            let damaged = [&header.to_bytes()[..], &records].concat();
+            log.lock().append_as_follower(&damaged.into(), NOW).unwrap();
+            roll(&log);
+            append(&mut log.lock(), &keyed(&[("a", Some("new"))]));
+            roll(&log);
+            let before = batches(&log);
+            let stopped = try_clean(&log, cleaned_to, LATER, 100);
+            assert!(
+                matches!(&stopped, Err(CleaningError::Fault(it)) if it.is_corruption()),
+                "{cleaned_to:?} {at}: {stopped:?}"
+            );
+            assert_eq!(batches(&log), before);
+            assert_eq!(count_files(dir.path(), ".cleaned"), 0);
+        }
+    }
+}
+
+#[test]
+fn a_compaction_without_descriptors_at_any_step_can_be_repeated() {
+    for opens_left in 0.. {
+        let dir = TempDir::in_memory();
+        let (log, _) = log_with_a_replaced_value(&dir);
+        log.lock().flush_now().unwrap();
+        sim_disk::start_recording_in(dir.path()).unwrap();
+        sim_disk::set_lack(Some(Lack::Descriptors { opens_left }));
+        let cleaned = try_clean(&log, None, LATER, 100);
+        sim_disk::stop_recording();
+        assert_eq!(count_files(dir.path(), ".cleaned"), 0, "{opens_left}");
+        assert_eq!(offsets(&log).last(), Some(&1), "{opens_left}");
+        clean_with(&log, None, LATER, 100);
+        assert_eq!(offsets(&reloads(&dir, log)), [1], "{opens_left}");
+        match cleaned {
+            Ok(_) => return,
+            Err(CleaningError::Fault(fault)) => assert!(fault.is_transient(), "{fault}"),
+            Err(CleaningError::Aborted) => panic!("aborted with {opens_left} descriptors"),
+        }
+    }
+}
+
+fn delete_below(log: &Mutex<Log>, offset: i64) {
+    let deleted = log.lock().delete_segments_below(offset);
+    deleted.unwrap().remove().unwrap();
+}
+
+#[test]
+fn a_segment_that_is_deleted_just_before_its_replacement_does_not_return() {
+    let dir = TempDir::in_memory();
+    let (log, _) = log_with_a_replaced_value(&dir);
+    append(&mut log.lock(), &keyed(&[("other", Some("v"))]));
+    roll(&log);
+    let mut steps = 0;
+    let mut throttle = |_| {
+        steps += 1;
+        // This is the last batch of the second pass.
+        if steps == 6 {
+            delete_below(&log, 2);
+        }
+        CleaningSignal::Continue
+    };
+    let mut on_replaced = |_| panic!("nothing is replaced");
+    let stopped = clean_with_callbacks(&log, None, LATER, 100, &mut throttle, &mut on_replaced);
+    assert!(
+        matches!(stopped, Err(CleaningError::Aborted)),
+        "{stopped:?}"
+    );
+    assert_eq!(count_files(dir.path(), ".swap"), 0);
+    assert_eq!(offsets(&reloads(&dir, log)), [2]);
+}
+
+#[test]
+fn a_segment_that_is_deleted_right_after_its_replacement_does_not_return() {
+    let dir = TempDir::in_memory();
+    let (log, _) = log_with_a_replaced_value(&dir);
+    let mut throttle = |_| CleaningSignal::Continue;
+    // The deleted files stay on the disk until their delay has passed.
+    let mut on_replaced = |_| drop(log.lock().delete_segments_below(2).unwrap());
+    clean_with_callbacks(&log, None, LATER, 100, &mut throttle, &mut on_replaced).unwrap();
+    assert_eq!(reloads(&dir, log).lock().log_start_offset(), 2);
 }
