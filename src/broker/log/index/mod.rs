@@ -371,6 +371,7 @@ mod tests {
     use super::*;
     use crate::file_cache::FileLimits;
     use barnabas_os::disk::{Disk, with_nonblocking_reads};
+    use barnabas_os::sim_disk::{self, Failure};
     use barnabas_os::testkit::TempDir;
 
     #[test]
@@ -426,6 +427,29 @@ mod tests {
         index.truncate(2900);
         fill(2);
         assert_eq!(below(2950).unwrap(), 2900);
+    }
+
+    #[test]
+    fn an_entry_is_kept_on_a_full_disk_and_refused_on_a_broken_one() {
+        for (failure, is_kept) in [(Failure::Full, true), (Failure::Broken, false)] {
+            let dir = TempDir::in_memory();
+            let cache = FileCache::new(Disk, FileLimits::with_slots(4));
+            let path = dir.path().join("i");
+            sim_disk::start_recording();
+            let index = SparseIndex::<8>::open(&cache, path.clone(), 0, 8000).unwrap();
+            let mut expected = vec![[1; 8]; UNWRITTEN_MAX - 1];
+            for entry in &expected {
+                index.push(*entry).unwrap();
+            }
+            sim_disk::fail_after(0, failure);
+            assert_eq!(index.push([2; 8]).is_ok(), is_kept);
+            expected.extend(is_kept.then_some([2; 8]));
+            index.push([3; 8]).unwrap();
+            expected.push([3; 8]);
+            index.trim_file().unwrap();
+            sim_disk::stop_recording();
+            assert_eq!(Disk.read(&path).unwrap(), expected.as_flattened());
+        }
     }
 
     #[test]

@@ -11,6 +11,7 @@ use crate::testkit::*;
 use barnabas_base::LeaderEpoch;
 use barnabas_os::disk::{Disk, OpenMode};
 use barnabas_os::disk_watch::DiskWatch;
+use barnabas_os::sim_disk::{self, Failure};
 use barnabas_os::testkit::TempDir;
 use barnabas_protocol::records::batch::Batches;
 
@@ -251,4 +252,25 @@ fn reading_all_batches_truncates_no_durable_records() {
             assert!(Disk.read(path).unwrap() == *bytes, "{is_clean} {is_header}");
         }
     }
+}
+
+#[test]
+fn a_truncation_that_cannot_write_its_index_leaves_a_readable_log() {
+    let dir = TempDir::in_memory();
+    let mut log = open_crashed(dir.path(), small_segments());
+    for _ in 0..8 {
+        append(&mut log, &batch(2, 60));
+    }
+    sim_disk::start_recording_in(dir.path()).unwrap();
+    sim_disk::fail_after(0, Failure::Full);
+    log.truncate_to(12, NOW).unwrap().remove().unwrap();
+    sim_disk::stop_recording();
+    // Half of the write has reached the file, and must not pass for entries.
+    assert_eq!(Disk.read(&files(dir.path(), ".index")[0]).unwrap(), b"");
+    append(&mut log, &batch(2, 10));
+    let wanted = contents(&log.reader());
+    assert_eq!(wanted.len(), 7);
+    log.close().unwrap();
+    drop(log);
+    assert_eq!(contents(&open_clean(&dir, 14).reader()), wanted);
 }

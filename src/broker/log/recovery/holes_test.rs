@@ -338,3 +338,24 @@ fn a_roll_behind_offsets_without_records_leaves_no_hole() {
         );
     }
 }
+
+#[test]
+fn the_records_behind_an_earlier_hole_are_never_overwritten() {
+    let dir = TempDir::in_memory();
+    let batches = killed_log(dir.path());
+    Loss::Missing.apply(dir.path());
+    // An earlier recovery on a full disk has left another segment with the same base offset.
+    let earlier = dir.path().join("00000000000000000009.log.stray");
+    write_file(&earlier, &batches[&9]);
+    sim_disk::start_recording_in(dir.path()).unwrap();
+    sim_disk::set_lack(Some(Lack::Space));
+    let opened = recovery::open(opening(dir.path(), small_segments()), &mut |_| ());
+    sim_disk::stop_recording();
+    assert!(opened.is_err_and(|fault| fault.is_disk_full()));
+    assert_eq!(Disk.read(&earlier).unwrap(), batches[&9]);
+
+    let log = open_crashed(dir.path(), small_segments());
+    assert_eq!(offsets(&log), [0, 1, 2]);
+    assert_eq!(stray_offsets(dir.path()), Vec::from_iter(6..12));
+    assert_eq!(count_files(dir.path(), "-stray"), 2);
+}
