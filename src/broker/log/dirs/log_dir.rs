@@ -385,6 +385,11 @@ impl LogDir {
                     continue;
                 }
                 PartitionDirName::Live(partition) => (partition, false),
+                // A move that could not start for lack of descriptors leaves this behind.
+                PartitionDirName::Future(_) if disk.list(&path).with_path(&path)?.is_empty() => {
+                    partition_dirs.deleted.push(self.unopened_dir(path));
+                    continue;
+                }
                 PartitionDirName::Future(partition) => (partition, true),
                 PartitionDirName::Delete => {
                     partition_dirs.deleted.push(self.unopened_dir(path));

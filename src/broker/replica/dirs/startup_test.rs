@@ -8,7 +8,7 @@ use crate::fault::PartitionFault;
 use barnabas_base::DirectoryId;
 use barnabas_log::testkit::write_file;
 use barnabas_os::disk::Disk;
-use barnabas_os::sim_disk::{self, Failure};
+use barnabas_os::sim_disk::{self, Failure, Lack};
 use barnabas_os::testkit::TempDir;
 
 const SEGMENT: &str = "00000000000000000000.log";
@@ -143,6 +143,23 @@ fn a_damaged_future_log_keeps_an_empty_log_from_replacing_an_offline_original() 
     node.remove_deleted_files();
     assert_eq!(node.partition_dirs(), ["a/t-0"]);
     assert_eq!(node.end(), 5);
+}
+
+#[test]
+fn a_refused_move_does_not_begin_at_the_next_start() {
+    let dir = TempDir::in_memory();
+    let node = TestNode::start(dir.path(), None, 0);
+    node.append(3);
+    sim_disk::start_recording_in(dir.path()).unwrap();
+    sim_disk::set_lack(Some(Lack::Descriptors { opens_left: 0 }));
+    node.request_move(&node.path(1)).unwrap_err();
+    sim_disk::stop_recording();
+    drop(node);
+
+    let node = TestNode::start(dir.path(), None, 1);
+    assert!(!node.partition().is_moving());
+    node.remove_deleted_files();
+    assert_eq!(node.partition_dirs(), ["a/t-0"]);
 }
 
 #[test]
