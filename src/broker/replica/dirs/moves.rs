@@ -594,3 +594,66 @@ fn flush_future_log(future_log: &LogHandle) -> Result<(), Fault> {
 fn as_rate(bytes_per_second: i64) -> f64 {
     bytes_per_second as f64
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::dirs::moves_test::{TOPIC, TestNode, batches};
+    use barnabas_os::sim_disk::{self, Lack};
+    use barnabas_os::testkit::TempDir;
+
+    /// A node whose move has caught up with three records, and that move.
+    fn caught_up_move(dir: &TempDir) -> (TestNode, Arc<ReplicaMove>) {
+        let node = TestNode::start(dir.path(), None, 0);
+        node.append(3);
+        node.request_move(&node.path(1)).unwrap();
+        node.continue_move();
+        let replica_move = node.partition().current_move.lock().clone().unwrap();
+        (node, replica_move)
+    }
+
+    #[test]
+    fn records_that_arrive_just_before_the_end_of_a_move_are_copied() {
+        let dir = TempDir::in_memory();
+        let (node, replica_move) = caught_up_move(&dir);
+        let partition = node.partition();
+        // A copy step reads only one segment, so these need two.
+        node.append(1);
+        partition.with_log(|log| log.roll(4, 0)).unwrap();
+        node.append(1);
+        let all = batches(&partition);
+        node.manager.finish_move(&partition, &replica_move).unwrap();
+        assert_eq!(node.dir_name(), "b");
+        assert_eq!(batches(&partition), all);
+    }
+
+    #[test]
+    fn the_worker_of_a_cancelled_move_does_not_finish_the_next_one() {
+        let dir = TempDir::in_memory();
+        let (node, cancelled) = caught_up_move(&dir);
+        node.request_move(&node.path(0)).unwrap();
+        node.request_move(&node.path(1)).unwrap();
+        let partition = node.partition();
+        node.manager.finish_move(&partition, &cancelled).unwrap();
+        assert!(node.dir_name() == "a" && partition.is_moving());
+        node.complete_move();
+        assert_eq!((node.dir_name().as_str(), node.end()), ("b", 3));
+    }
+
+    #[test]
+    fn a_move_to_a_full_disk_asks_for_a_retry() {
+        let dir = TempDir::in_memory();
+        let (node, _) = caught_up_move(&dir);
+        node.append(30);
+        sim_disk::start_recording_in(dir.path()).unwrap();
+        sim_disk::set_lack(Some(Lack::Space));
+        let throttler = Throttler::default();
+        let attempt = node
+            .manager
+            .continue_move((TOPIC, 0), &Tasks::new(), &throttler);
+        sim_disk::stop_recording();
+        assert!(matches!(attempt, MoveAttempt::Retry));
+        node.complete_move();
+        assert_eq!((node.dir_name().as_str(), node.end()), ("b", 33));
+    }
+}
