@@ -320,7 +320,36 @@ async fn sleep_until(at: Option<Instant>) {
 mod tests {
     use super::*;
     use crate::dirs::moves_test::{TOPIC, TestNode};
+    use barnabas_os::disk::Disk;
+    use barnabas_os::sim_disk::{self, Lack};
     use barnabas_os::testkit::TempDir;
+
+    #[test]
+    fn a_deletion_that_lacks_descriptors_is_repeated() {
+        let root = TempDir::in_memory();
+        let paths = ["a", "b"].map(|it| root.path().join(it));
+        let node = TestNode::start_on(&paths, None, 0);
+        node.append(3);
+        // The second request cancels the move, which deletes its future log.
+        node.request_move(&node.path(1)).unwrap();
+        node.request_move(&node.path(0)).unwrap();
+        let delete_files = || {
+            let later = clock::now() + std::time::Duration::from_secs(3600);
+            let work = Maintenance {
+                deletions: node.manager.background.take_due_work(later).deletions,
+                ..Maintenance::default()
+            };
+            node.manager.maintain_dir(DirectoryId::UNASSIGNED, work);
+        };
+        let has_log = || Disk.list(&paths[1]).unwrap().iter().any(|it| it.is_dir);
+        sim_disk::start_recording_in(root.path()).unwrap();
+        sim_disk::set_lack(Some(Lack::Descriptors { opens_left: 0 }));
+        delete_files();
+        sim_disk::stop_recording();
+        assert!(has_log());
+        delete_files();
+        assert!(!has_log());
+    }
 
     #[test]
     fn a_retry_applies_the_metadata_again_only_if_a_proof_is_outdated() {

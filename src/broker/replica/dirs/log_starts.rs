@@ -79,3 +79,35 @@ impl ReplicaManager {
         Ok(())
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use crate::dirs::moves_test::TestNode;
+    use barnabas_log::fault::Fault;
+    use barnabas_os::sim_disk::{self, Lack};
+    use barnabas_os::testkit::TempDir;
+
+    #[test]
+    fn a_deletion_is_acknowledged_only_with_its_checkpoint() {
+        let root = TempDir::in_memory();
+        let node = TestNode::start(root.path(), None, 0);
+        node.append(3);
+        let partition = node.partition();
+        let delete_below = |offset| {
+            let raised = partition.with_log(|log| log.advance_log_start_offset(offset));
+            assert!(raised.unwrap());
+            node.manager.sync_starts_in_dir(&[node.partition()])
+        };
+        sim_disk::start_recording_in(root.path()).unwrap();
+        sim_disk::set_lack(Some(Lack::Space));
+        assert!(delete_below(1).is_err());
+        sim_disk::stop_recording();
+        delete_below(2).unwrap();
+
+        let dir = partition.dir();
+        let path = dir.path().to_owned();
+        node.manager
+            .take_dir_offline(&dir, Fault::Malformed { path, why: "test" });
+        assert!(delete_below(3).is_err());
+    }
+}
