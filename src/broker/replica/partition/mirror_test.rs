@@ -4,7 +4,7 @@ use super::*;
 use crate::testkit::leader;
 use barnabas_log::config::LogConfig;
 use barnabas_log::producers::TransactionVerification;
-use barnabas_log::testkit::{batch, read_batches};
+use barnabas_log::testkit::{batch, coordinator_append, producer_batch, read_batches};
 use barnabas_metadata::image::brokers::Brokers;
 use barnabas_os::testkit::TempDir;
 
@@ -136,4 +136,36 @@ async fn the_log_end_follows_a_source_that_has_deleted_all_its_records() {
         assert_eq!(base_offsets(&partition), [49]);
     }
     assert_eq!(partition.high_watermark(), 50);
+}
+
+#[test]
+fn a_new_leader_dates_an_open_transaction_by_the_segment_before_it() {
+    const WINDOW_MS: i64 = 3_600_000;
+    for (has_earlier_segment, age_ms, is_recent) in [
+        (true, 0, true),
+        (true, 2 * WINDOW_MS, false),
+        // Only the beginning of the link is known, which was long ago.
+        (false, 0, false),
+    ] {
+        let dir = TempDir::in_memory();
+        let partition = leader(&dir, LogConfig::default());
+        link(&partition, LinkState::Copying, None);
+        let role = partition.leader_and_isr();
+        let now_ms = clock::wall_ms() + age_ms;
+        let mut times = partition.with_log(|log| {
+            log.append(&batch(1, 10), coordinator_append(1)).unwrap();
+            if has_earlier_segment {
+                log.roll(1, 0).unwrap();
+            }
+            let open = producer_batch(7).transactional().records(1);
+            log.append(&open, coordinator_append(1)).unwrap();
+            partition.first_copy_times(log, &role, now_ms)
+        });
+        let recent_from = times.note_append(2, now_ms, WINDOW_MS);
+        assert_eq!(
+            recent_from <= 1,
+            is_recent,
+            "{has_earlier_segment} {age_ms}"
+        );
+    }
 }
