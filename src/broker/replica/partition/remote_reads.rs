@@ -397,3 +397,7 @@ async fn repeat_until<T, F: Future<Output = Result<T, RemoteFault>>>(
     let result = clock::timeout(limit, attempts).await;
     result.unwrap_or(Err(RemoteFault::Pending))
 }
+
+#[cfg(test)]
+#[path = "remote_reads_test.rs"]
+mod tests;
