@@ -62,6 +62,8 @@ mod fetches_test;
 #[cfg(any(test, feature = "sim"))]
 pub mod inspection;
 #[cfg(test)]
+mod leader_test;
+#[cfg(test)]
 mod quorum_test;
 #[cfg(test)]
 mod takeover_test;

@@ -169,7 +169,9 @@ fn has_listener_of(settings: &Settings, missing: &MissingVoter) -> bool {
 mod tests {
     use super::*;
     use crate::rpc::wire::{RequestHeader, VoteState};
+    use crate::testkit::{batches, open_shared, write_segment};
     use barnabas_base::{DirectoryId, Uuid};
+    use barnabas_os::testkit::TempDir;
 
     const AGE_MS: i64 = 1000;
 
@@ -238,6 +240,27 @@ mod tests {
         request.missing_voter.silence_ms = i64::MAX;
         let reactions = [YOUNG_MS - 1, YOUNG_MS].map(|age| reaction_to(&request, &node(), age));
         assert_eq!(reactions, [Some(Reaction::Stop), Some(Reaction::Report)]);
+    }
+
+    #[test]
+    fn an_old_second_cluster_reports_the_leader_but_runs_on_and_can_start_again() {
+        let dir = TempDir::new();
+        // The batch is from 1970.
+        write_segment(dir.path(), 0, &batches(0, &[1]));
+        let shared = open_shared(&Settings {
+            dir: dir.path().to_owned(),
+            ..node()
+        });
+        let mut request = append();
+        check_append(&shared, &request).unwrap();
+        assert_eq!(shared.rival_leader.get(), None);
+
+        request.missing_voter.silence_ms = i64::MAX;
+        let refusal = check_append(&shared, &request);
+        assert!(matches!(refusal, Err(RejectedRequest::SecondCluster)));
+        assert_eq!(shared.rival_leader.get(), Some(&NodeId(2)));
+        assert!(shared.fault.borrow().is_none());
+        check_directory(Disk, &shared.dir).unwrap();
     }
 
     #[test]

@@ -1,4 +1,4 @@
-//! Metadata logs for tests, and controllers of Apache Kafka whose responses a test writes.
+//! Metadata logs for tests, and other controllers whose responses a test writes.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -12,11 +12,14 @@ use kafka_protocol::messages::{
     FetchRequest, FetchSnapshotRequest, RequestHeader, ResponseHeader, VoteRequest,
 };
 use kafka_protocol::protocol::{Decodable, Encodable, HeaderVersion, Request};
+use parking_lot::Mutex;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::sync::{mpsc, oneshot};
+use tokio::sync::{mpsc, oneshot, watch};
 
 use crate::driver::build_shared_state;
 use crate::quorum_test::option_record;
+use crate::rpc::peers::{RequestError, ResponseFuture, VoterTransport};
+use crate::rpc::wire::VoterRequest;
 use crate::settings::Settings;
 use crate::shared::Shared;
 use crate::storage::control;
@@ -85,6 +88,56 @@ pub(crate) fn write_snapshot(dir: &Path, id: SnapshotId) -> PathBuf {
 
 pub(crate) fn snapshot_id(end_offset: i64, epoch: i32) -> SnapshotId {
     SnapshotId { end_offset, epoch }
+}
+
+/// Returns the encoded response to a request, or `None` if its receiver is unreachable.
+type Script = Box<dyn FnMut(VoterRequest) -> Option<Bytes> + Send>;
+
+/// The other voters of a quorum. They are unreachable until a test gives them a script.
+#[derive(Default)]
+pub(crate) struct ScriptedVoters {
+    script: Mutex<Option<Script>>,
+    sent: watch::Sender<Vec<Bytes>>,
+}
+
+impl ScriptedVoters {
+    pub(crate) fn respond_with(
+        &self,
+        script: impl FnMut(VoterRequest) -> Option<Bytes> + Send + 'static,
+    ) {
+        *self.script.lock() = Some(Box::new(script));
+    }
+
+    /// Removes and returns the requests so far.
+    pub(crate) fn take_requests(&self) -> Vec<VoterRequest> {
+        let sent = self.sent.send_replace(Vec::new());
+        let decode = |message: &Bytes| VoterRequest::decode(message).unwrap();
+        sent.iter().map(decode).collect()
+    }
+
+    /// Waits for the first request for a vote, and returns its epoch.
+    pub(crate) async fn epoch_of_first_election(&self) -> i32 {
+        let mut sent = self.sent.subscribe();
+        loop {
+            for request in self.take_requests() {
+                if let VoterRequest::Vote(request) = request {
+                    return request.vote.epoch;
+                }
+            }
+            drop(sent.wait_for(|it| !it.is_empty()).await.unwrap());
+        }
+    }
+}
+
+impl VoterTransport for ScriptedVoters {
+    fn send_request(&self, _: NodeId, message: Bytes, _: Duration) -> ResponseFuture {
+        let request = VoterRequest::decode(&message).unwrap();
+        self.sent.send_modify(|sent| sent.push(message));
+        let response = self.script.lock().as_mut().and_then(|it| it(request));
+        Box::pin(async { response.ok_or_else(|| RequestError::failed("it does not run")) })
+    }
+
+    fn disconnect(&self, _: NodeId) {}
 }
 
 /// The ApiVersions response of a controller of Apache Kafka whose newest Fetch has this version.

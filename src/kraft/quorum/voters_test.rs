@@ -756,3 +756,79 @@ async fn a_single_voter_reports_a_leader_of_an_earlier_release_that_counts_it_as
     }
     voters.stop(1).await;
 }
+
+#[tokio::test]
+async fn a_fragment_of_a_replaced_leader_is_refused() {
+    let dir = TempDir::new();
+    let voters = LocalTransport::default();
+    voters.start_first_voter(dir.path(), 0, 0).await;
+    voters.commit_first_batches().await;
+    assert!(voters.gets_vote(3, second_batch()).await);
+    let mut fragment = only_fragment(1, &VoterRequest::Append(first_append()));
+    fragment.bytes.truncate(10);
+    let sent = voters.send_to_first_voter(VoterRequest::Fragment(fragment).encode());
+    let refusal = sent.await.unwrap_err();
+    assert!(refusal.contains("has ended"), "{refusal}");
+    voters.stop(1).await;
+}
+
+/// The position after a batch of epoch 1, in a log whose batches have one record each.
+fn position_at(end_offset: i64) -> EntryPosition {
+    EntryPosition {
+        index: end_offset - 1,
+        epoch: 1,
+        end_offset,
+    }
+}
+
+/// An append of leader 2 with one batch of two records.
+fn append_of_two_records(offset: i64) -> AppendBatchesRequest {
+    let records = [option_record("a", 1), option_record("b", 1)];
+    let mut batch = control::metadata_batch(&records, MetadataVersion::NEWEST, 0);
+    control::set_offset_and_epoch(&mut batch, offset, 1);
+    AppendBatchesRequest {
+        before: position_at(offset),
+        batches: batch.into(),
+        ..first_append()
+    }
+}
+
+#[tokio::test]
+async fn a_leader_whose_batch_ends_inside_one_of_the_same_epoch_is_refused() {
+    let dir = TempDir::new();
+    let voters = LocalTransport::default();
+    voters.start_first_voter(dir.path(), 0, 0).await;
+    voters.commit_first_batches().await;
+    let accepted = voters.append_to_first_voter(append_of_two_records(2)).await;
+    assert_eq!(accepted.unwrap().outcome, AppendBatchesResponse::SUCCESS);
+    let refusal = voters.refusal_of(append_of_two_records(3)).await;
+    assert!(refusal.contains("ends at offset 3"), "{refusal}");
+    voters.stop(1).await;
+}
+
+#[tokio::test]
+async fn batches_from_before_the_log_start_are_skipped_but_none_may_span_it() {
+    let dir = TempDir::new();
+    let voters = LocalTransport::default();
+    voters.start_first_voter(dir.path(), 0, 0).await;
+    let file = fs::read(write_snapshot(dir.path(), snapshot_id(10, 1))).unwrap();
+    let install = VoterRequest::Install(InstallSnapshotRequest {
+        vote: first_append().vote,
+        last: position_at(10),
+        file: file.into(),
+        ..Default::default()
+    });
+    voters.send_to_first_voter(install.encode()).await.unwrap();
+    let refusal = voters.refusal_of(append_of_two_records(9)).await;
+    assert!(refusal.contains("differ in committed records"), "{refusal}");
+
+    let overlapping = AppendBatchesRequest {
+        before: position_at(9),
+        batches: batches(9, &[1, 1]).into(),
+        ..first_append()
+    };
+    voters.append_to_first_voter(overlapping).await.unwrap();
+    let shared = voters.running.lock()[&1].shared.clone();
+    assert_eq!(shared.log.lock().end_offset(), 11);
+    voters.stop(1).await;
+}

@@ -12,6 +12,7 @@ use kafka_protocol::messages::fetch_response::{
 use kafka_protocol::messages::fetch_snapshot_response::{PartitionSnapshot, TopicSnapshot};
 use kafka_protocol::messages::{
     FetchRequest, FetchResponse, FetchSnapshotRequest, FetchSnapshotResponse, VoteRequest,
+    VoteResponse,
 };
 use kafka_protocol::protocol::Request;
 
@@ -88,6 +89,7 @@ impl Story {
         let dir = TempDir::new();
         let mut settings = settings(dir.path(), &controllers);
         settings.is_controller = true;
+        settings.timeouts.fetch = 10 * TIMEOUT;
         Self {
             node: start(settings).await,
             controllers,
@@ -300,6 +302,39 @@ async fn a_controller_stores_nothing_from_an_earlier_release_or_a_leader_with_it
         story.node.stop().await.unwrap();
         assert!(read_log(story.dir.path()).is_empty());
     }
+}
+
+#[tokio::test]
+async fn a_controller_sends_its_later_epoch_to_a_leader_instead_of_storing_its_batches() {
+    let mut story = Story::of_controller(KafkaControllers::start(1)).await;
+    story.respond(response(9, PartitionData::default())).await;
+    let mut leadership = story.node.leadership();
+    let entered = clock::timeout(TIMEOUT, leadership.wait_for(|it| it.epoch.0 == 9)).await;
+    drop(entered.expect("the controller enters the epoch").unwrap());
+
+    story.respond(records(0, &[5], 1)).await;
+    let received = story.controllers.receive::<VoteRequest>().await;
+    let request = received.respond(&VoteResponse::default());
+    let report = &request.topics[0].partitions[0];
+    assert_eq!((report.replica_epoch, report.pre_vote), (9, true));
+    assert_eq!(story.log_end().await, (0, 0));
+    story.node.stop().await.unwrap();
+    assert!(read_log(story.dir.path()).is_empty());
+}
+
+#[tokio::test]
+async fn a_controller_loses_its_leader_with_the_connection_and_not_after_the_fetch_timeout() {
+    let mut story = Story::of_controller(KafkaControllers::start(1)).await;
+    let mut leader = story.node.shared.live_leader.subscribe();
+    story.respond(records(0, &[1], 1)).await;
+    story.log_end().await;
+    let found = clock::timeout(TIMEOUT, leader.wait_for(Option::is_some)).await;
+    drop(found.expect("the leader is found").unwrap());
+
+    story.fetch = None;
+    let lost = clock::timeout(TIMEOUT, leader.wait_for(Option::is_none)).await;
+    drop(lost.expect("the leader is lost").unwrap());
+    story.node.stop().await.unwrap();
 }
 
 // The indexes of the leader's address in the options, of the address that a follower reports for

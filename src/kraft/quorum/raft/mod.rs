@@ -30,6 +30,8 @@ mod runtime;
 mod state_machine;
 pub(super) mod store;
 mod transport;
+#[cfg(test)]
+mod transport_test;
 pub(super) mod vote;
 pub(super) mod voter;
 pub(super) mod voter_requests;
