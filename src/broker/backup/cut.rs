@@ -496,4 +496,35 @@ mod tests {
         assert_eq!(cut.shared, [pack(3)]);
         assert_eq!(decode::<Cut>(&encode(&cut)).unwrap(), cut);
     }
+
+    #[test]
+    fn remote_segments_must_cover_all_offsets_before_the_copy() {
+        let first_missing = |segments: &[(i64, i64)]| {
+            let remote =
+                segments.iter().map(
+                    |&(start_offset, end_offset)| RemoteLogSegmentMetadataRecord {
+                        start_offset,
+                        end_offset,
+                        ..Default::default()
+                    },
+                );
+            let log = SavedLog {
+                log_start: 10,
+                remote: remote.collect(),
+                copy: LogCopy::empty_at(30),
+                ..SavedLog::default()
+            };
+            match log.check_remote_part() {
+                Ok(()) => None,
+                Err(Fault::Gap { offset, .. }) => Some(offset),
+                Err(fault) => panic!("{fault}"),
+            }
+        };
+        assert_eq!(first_missing(&[(10, 19), (20, 29)]), None);
+        // The segments of different leaders overlap.
+        assert_eq!(first_missing(&[(0, 24), (15, 19), (25, 40)]), None);
+        assert_eq!(first_missing(&[(11, 29)]), Some(10));
+        assert_eq!(first_missing(&[(10, 19), (21, 29)]), Some(20));
+        assert_eq!(first_missing(&[(10, 28)]), Some(29));
+    }
 }

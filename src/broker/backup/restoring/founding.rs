@@ -319,3 +319,68 @@ impl NewNode {
         self.loader.on_replicas(close).await.and(loaded)
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::restoring::{Tolerance, UNFINISHED_FILE};
+    use crate::testkit::{TestBackup, cut};
+    use barnabas_base::Uuid;
+    use barnabas_os::testkit::TempDir;
+
+    /// Records an attempt of controller 9 to restore a cluster without topics.
+    async fn begin(backup: &TestBackup, attempt: u8) -> Founding {
+        backup.write_cut(1, &[]).await;
+        let mut cut = cut(2, &[]);
+        cut.id.generation = 1;
+        cut.cluster_id = Uuid::ONE.to_string();
+        let job = Job {
+            id: Uuid([attempt + 1; 16]),
+            attempt: attempt.into(),
+            node: NodeId(9),
+            cut,
+            ..Job::default()
+        };
+        job.record(&backup.archive).await.unwrap();
+        Founding::of(job).unwrap()
+    }
+
+    async fn join(founding: &Founding, backup: &TestBackup, dir: &TempDir) -> Result<(), Fault> {
+        let option = ("log.dirs".to_owned(), dir.path().display().to_string());
+        let (config, _) = BrokerConfig::from_properties(&[option]).unwrap();
+        let source = LoadSource {
+            archive: &backup.archive,
+            tolerance: Tolerance::default(),
+            patience: Patience::Brief,
+            progress: &|_, _| {},
+        };
+        Box::pin(founding.join(&config, source)).await
+    }
+
+    fn may_start(dir: &TempDir) -> bool {
+        !Disk.exists(&dir.path().join(UNFINISHED_FILE))
+    }
+
+    #[tokio::test]
+    async fn a_broker_that_has_joined_a_replaced_restore_starts_only_after_joining_the_new_one() {
+        let backup = TestBackup::new();
+        let dir = TempDir::new();
+        let replaced = begin(&backup, 0).await;
+        let current = begin(&backup, 1).await;
+        let refusal = join(&replaced, &backup, &dir).await;
+        assert!(matches!(refusal, Err(Fault::Replaced)), "{refusal:?}");
+        assert!(!may_start(&dir));
+        join(&current, &backup, &dir).await.unwrap();
+        assert!(may_start(&dir));
+    }
+
+    #[tokio::test]
+    async fn a_broker_keeps_what_it_has_loaded_for_a_job_that_is_only_withdrawn() {
+        let backup = TestBackup::new();
+        let dir = TempDir::new();
+        let founding = begin(&backup, 0).await;
+        founding.job.withdraw(&backup.archive).await;
+        join(&founding, &backup, &dir).await.unwrap();
+        assert!(may_start(&dir));
+    }
+}

@@ -147,3 +147,43 @@ impl Append {
         adopt(new, epoch, |id| id | SAVED_PRODUCER_BIT).ok_or(Fault::Malformed)
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use std::ops::Range;
+
+    use super::*;
+    use crate::testkit::batch;
+    use barnabas_log::config::LogConfig;
+    use barnabas_os::testkit::TempDir;
+    use barnabas_replica::testkit::leader;
+
+    fn append(after: i64, offsets: Range<i64>) -> Append {
+        Append {
+            after,
+            batches: batch(offsets).build().unwrap().into(),
+            ..Append::default()
+        }
+    }
+
+    #[tokio::test]
+    async fn a_log_that_lacks_earlier_requests_refuses_batches_and_its_ending() {
+        let dir = TempDir::new();
+        let partition = leader(&dir, LogConfig::default());
+        assert_eq!(append(0, 0..3).apply(partition.clone()).await.unwrap(), 3);
+        let ending = Append {
+            after: 4,
+            end: 9,
+            ..Append::default()
+        };
+        for request in [append(4, 7..9), ending] {
+            let refusal = request.apply(partition.clone()).await;
+            assert!(matches!(refusal, Err(Fault::Gap { offset: 3, .. })));
+        }
+        assert_eq!(partition.reader().log_end_offset(), 3);
+
+        // A repeated request adds nothing, and a gap that compaction has left is no loss.
+        assert_eq!(append(0, 0..3).apply(partition.clone()).await.unwrap(), 3);
+        assert_eq!(append(3, 7..9).apply(partition).await.unwrap(), 9);
+    }
+}
