@@ -223,6 +223,12 @@ impl ReplicaManager {
             let is_news = self.offline_partitions.write().insert(key);
             if is_news && assigned_dir == Some(EMPTY) {
                 error!(partition = %topic_partition, "the log of a replica is still missing, it waits for another leader or an unclean election");
+            } else if is_news && self.may_have_offline_original(key) {
+                error!(
+                    partition = %topic_partition,
+                    "the log of a moving replica may be in a directory that is offline: restore or \
+                     replace that disk, and restart the node"
+                );
             } else if is_news {
                 // An empty log in another directory would hide acknowledged records.
                 error!(partition = %topic_partition, directory = assigned_dir.map(tracing::field::display), "the log directory of the partition is offline");
