@@ -23,10 +23,12 @@ use barnabas_os::tasks::Tasks;
 
 pub(crate) const OTHER_NODE: NodeId = NodeId(2);
 
+type Respond<R> = Box<dyn Fn(&R) -> <R as Request>::Response + Send + Sync>;
+
 /// The broker [`OTHER_NODE`], which serves the requests `R`.
 pub(crate) struct FakeBroker<R: Request> {
     pub(crate) address: HostAndPort,
-    respond: Box<dyn Fn(&R) -> R::Response + Send + Sync>,
+    respond: Respond<R>,
     requests: Mutex<Vec<R>>,
     connections: AtomicUsize,
 }
