@@ -156,6 +156,7 @@ impl Job {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::catalog::FOUNDING_EPOCH;
     use crate::testkit::TestBackup;
 
     /// A job that founds generation 1.
@@ -206,5 +207,21 @@ mod tests {
         backup.fail_reads_of(&key);
         assert!(check().await.unwrap_err().may_pass());
         assert!(Job::pending(archive).await.unwrap_err().may_pass());
+    }
+
+    #[test]
+    fn a_job_is_pending_until_its_generation_has_a_cut_after_the_founding_one() {
+        let is_pending_after = |generation, epoch| {
+            let mut last = Cut::default();
+            last.id.generation = generation;
+            last.id.epoch = epoch;
+            job(1, 0).name().is_pending(last.name())
+        };
+        assert!(is_pending_after(0, FOUNDING_EPOCH));
+        assert!(is_pending_after(0, 1));
+        assert!(is_pending_after(1, FOUNDING_EPOCH));
+        assert!(!is_pending_after(1, 1));
+        assert!(!is_pending_after(2, FOUNDING_EPOCH));
+        assert!(!is_pending_after(2, 1));
     }
 }

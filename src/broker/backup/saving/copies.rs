@@ -607,8 +607,19 @@ fn checked_slice(mut bytes: Vec<u8>, offsets: Range<i64>) -> Result<CheckedSlice
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::testkit::batch;
+    use crate::testkit::{batch, topic_id};
+    use barnabas_base::{DirectoryId, LeaderEpoch, NodeId};
+    use barnabas_config::BrokerConfig;
+    use barnabas_config::options::Options;
+    use barnabas_log::dirs::LogDirs;
+    use barnabas_log::dirs::log_dir::NodeIdentity;
+    use barnabas_log::file_cache::FileLimits;
+    use barnabas_metadata::image::MetadataImage;
+    use barnabas_metadata::record::{PartitionRecord, TopicRecord};
+    use barnabas_os::disk::Disk;
+    use barnabas_os::testkit::TempDir;
     use barnabas_protocol::records::build::BatchBuilder;
+    use barnabas_replica::manager::ReplicaManager;
 
     fn batches(ranges: &[Range<i64>]) -> Vec<u8> {
         let built = ranges.iter().map(|it| batch(it.clone()).build().unwrap());
@@ -662,5 +673,64 @@ mod tests {
         assert_eq!(slice.offsets, 10..12);
         assert_eq!(slice.batches, first);
         assert_eq!(check(&first[..first.len() - 1]), Err(10));
+    }
+
+    /// The only partition of a new broker.
+    fn new_partition(dir: &TempDir) -> Arc<Partition> {
+        let node = NodeId(1);
+        let identity = NodeIdentity {
+            cluster_id: Uuid::ONE.to_string(),
+            node_id: node.0,
+        };
+        let paths = [dir.path().to_owned()];
+        let (dirs, _) = LogDirs::open(Disk, &paths, &identity, FileLimits::with_slots(16));
+        let properties = [("log.dirs".to_owned(), dir.path().display().to_string())];
+        let (config, _) = BrokerConfig::from_properties(&properties).unwrap();
+        let replicas = ReplicaManager::new(node, Arc::new(Options::new(config)), dirs);
+        let topic = TopicRecord {
+            name: "t".into(),
+            topic_id: topic_id(1),
+        };
+        let partition = PartitionRecord {
+            topic_id: topic_id(1),
+            partition_id: 0,
+            replicas: vec![node],
+            isr: vec![node],
+            leader: node,
+            leader_epoch: LeaderEpoch(0),
+            directories: vec![DirectoryId::UNASSIGNED],
+            ..PartitionRecord::default()
+        };
+        let mut image = MetadataImage::default();
+        image.replay(&topic.into()).unwrap();
+        image.replay(&partition.into()).unwrap();
+        replicas.load_logs(&Arc::new(image), &|_| false);
+        replicas.hosted_partition(topic_id(1), 0).unwrap()
+    }
+
+    #[tokio::test]
+    async fn the_bytes_to_copy_are_those_of_the_batches_from_an_offset_to_the_end_of_the_cut() {
+        let dir = TempDir::in_memory();
+        let partition = new_partition(&dir);
+        partition.with_log(|log| {
+            for base in [0, 20, 40] {
+                let segment = batches(&[base..base + 10, base + 10..base + 20]);
+                log.append_as_follower(&segment.into(), 0).unwrap();
+                log.roll(base + 20, 0).unwrap();
+            }
+        });
+        let batch_bytes = batch(0..10).build().unwrap().len() as u64;
+        let position = Position {
+            end: 40,
+            ..Position::default()
+        };
+        let source = Source {
+            partition,
+            position,
+        };
+        for (offset, batch_count) in [(0, 4), (10, 3), (15, 3), (20, 2), (39, 1), (40, 0)] {
+            let bytes = source.bytes_from(offset).await.unwrap();
+            assert_eq!(bytes, batch_count * batch_bytes, "{offset}");
+        }
     }
 }
