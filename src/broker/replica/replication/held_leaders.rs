@@ -260,3 +260,130 @@ impl ReplicaManager {
         })?
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::testkit::leader;
+    use barnabas_base::{NodeId, PartitionEpoch};
+    use barnabas_log::config::{LogConfig, Tiering};
+    use barnabas_log::testkit::{batch, client_append, producer_batch};
+    use barnabas_metadata::image::brokers::Brokers;
+    use barnabas_os::testkit::TempDir;
+
+    const ME: NodeId = NodeId(1);
+    const OTHER: NodeId = NodeId(2);
+
+    /// The leader in epoch 0 of a tiered partition without records.
+    fn empty(dir: &TempDir) -> Arc<Partition> {
+        let tiering = Tiering {
+            local_retention_ms: -1,
+            local_retention_bytes: -1,
+            copy_lag_ms: 0,
+            copy_lag_bytes: -1,
+            is_read_only: false,
+        };
+        let config = LogConfig {
+            tiering: Some(tiering),
+            ..LogConfig::default()
+        };
+        leader(dir, config)
+    }
+
+    fn starting_with(dir: &TempDir, records: &Bytes) -> Arc<Partition> {
+        let partition = empty(dir);
+        let appended = partition.with_log(|log| log.append(records, client_append(0)));
+        appended.unwrap();
+        partition
+    }
+
+    /// A clean election of this node, which has the only one of two replicas that is in sync.
+    fn election(epoch: i32) -> topics::Partition {
+        topics::Partition {
+            replicas: vec![ME, OTHER],
+            directories: Vec::new(),
+            isr: vec![ME],
+            elr: Vec::new(),
+            last_known_elr: Vec::new(),
+            removing: Vec::new(),
+            adding: Vec::new(),
+            leader: ME,
+            recovery: LeaderRecovery::Recovered,
+            leader_epoch: LeaderEpoch(epoch),
+            partition_epoch: PartitionEpoch(epoch),
+            unclean_elections: Box::default(),
+        }
+    }
+
+    #[test]
+    fn an_empty_log_is_held_only_if_it_is_tiered_and_begins_to_lead() {
+        let untiered_dir = TempDir::in_memory();
+        let untiered = leader(&untiered_dir, LogConfig::default());
+        assert!(!untiered.hold_if_incomplete(&election(1), false));
+
+        let dir = TempDir::in_memory();
+        let partition = empty(&dir);
+        let mut of_other = election(1);
+        of_other.leader = OTHER;
+        assert!(!partition.hold_if_incomplete(&of_other, false));
+        assert!(!partition.hold_if_incomplete(&election(0), false));
+        assert_eq!(partition.hold.epoch(), None);
+        assert!(partition.hold_if_incomplete(&election(1), false));
+        assert_eq!(partition.hold.epoch(), Some(LeaderEpoch(1)));
+        assert!(!partition.is_held_for_rebuild());
+    }
+
+    #[test]
+    fn a_log_with_records_is_held_after_an_unclean_election_among_several_replicas() {
+        let dir = TempDir::in_memory();
+        let partition = starting_with(&dir, &batch(3, 10));
+        let mut next = election(1);
+        assert!(!partition.hold_if_incomplete(&next, false));
+        next.recovery = LeaderRecovery::Recovering;
+        assert!(partition.hold_if_incomplete(&next, false));
+        next.replicas = vec![ME];
+        assert!(!partition.hold_if_incomplete(&next, false));
+    }
+
+    #[test]
+    fn a_crashed_replica_is_held_if_it_is_elected_alone_in_a_partition_without_a_leader() {
+        let dir = TempDir::in_memory();
+        let partition = starting_with(&dir, &batch(3, 10));
+        let mut next = election(2);
+        assert!(!partition.hold_if_incomplete(&next, true));
+
+        let leaderless = LeaderAndIsr {
+            leader: NO_LEADER,
+            leader_epoch: LeaderEpoch(1),
+            ..LeaderAndIsr::unknown()
+        };
+        let applied = partition.set_leader_and_isr(leaderless, &Brokers::default());
+        applied.unwrap();
+        assert!(!partition.hold_if_incomplete(&next, false));
+        assert!(partition.hold_if_incomplete(&next, true));
+        next.isr.push(OTHER);
+        assert!(!partition.hold_if_incomplete(&next, true));
+    }
+
+    #[test]
+    fn a_log_is_held_if_its_open_transaction_began_in_the_remote_part() {
+        let dir = TempDir::in_memory();
+        let partition = starting_with(&dir, &producer_batch(7).transactional().records(3));
+        assert!(!partition.hold_if_incomplete(&election(1), false));
+        partition.with_log(|log| {
+            log.roll(3, 0).unwrap();
+            log.flush_now().unwrap();
+            let copied = log.delete_copied_segments(3, Some(LeaderEpoch(0)));
+            copied.unwrap().remove().unwrap();
+        });
+        assert!(partition.hold_if_incomplete(&election(1), false));
+    }
+
+    #[test]
+    fn a_complete_log_is_held_after_a_rebuild_of_the_quorum() {
+        let dir = TempDir::in_memory();
+        let partition = starting_with(&dir, &batch(3, 10));
+        assert!(partition.hold_if_incomplete(&election(LeaderEpoch::REBUILD_GAP), false));
+        assert!(partition.is_held_for_rebuild());
+    }
+}
