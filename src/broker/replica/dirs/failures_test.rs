@@ -98,3 +98,20 @@ fn a_removed_future_log_leaves_the_original_online() {
     handle_failures(&node);
     assert!(!node.partition().is_offline() && !node.manager.dirs().has_offline());
 }
+
+#[test]
+fn a_failed_write_to_a_future_log_ends_the_move_and_takes_only_its_directory_offline() {
+    let dir = TempDir::in_memory();
+    let node = TestNode::start(dir.path(), None, 0);
+    node.append(3);
+    node.request_move(&node.path(1)).unwrap();
+    let target = node.id(1);
+    sim_disk::start_recording_in(dir.path()).unwrap();
+    sim_disk::fail_after(0, Failure::Broken);
+    node.continue_move();
+    sim_disk::stop_recording();
+    assert_eq!(node.manager.dirs().failed(), [target]);
+    let partition = node.partition();
+    assert!(!partition.is_moving() && !partition.is_offline());
+    assert_eq!((node.dir_name().as_str(), node.end()), ("a", 3));
+}
