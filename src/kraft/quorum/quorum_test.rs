@@ -180,6 +180,17 @@ async fn a_new_node_leads_at_once_and_keeps_what_it_acknowledged() {
 }
 
 #[tokio::test]
+async fn a_leader_reports_its_vote_for_itself() {
+    let dir = TempDir::new();
+    let mut node = TestNode::start(dir.path()).await;
+    node.set_option("a", 1).await;
+    let position = node.quorum.position();
+    assert_eq!((position.state, position.vote), ("leader", Some(NodeId(1))));
+    assert_eq!(position.log_end_offset, 2);
+    node.stop().await;
+}
+
+#[tokio::test]
 async fn a_leader_counts_the_records_that_it_appends() {
     let dir = TempDir::new();
     let mut node = TestNode::start(dir.path()).await;

@@ -370,3 +370,67 @@ impl LogCopy for RaftCopy {
         self.execute(source, request, id.end_offset).await
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::testkit::batches;
+    use crate::voters_test::LocalTransport;
+    use barnabas_os::testkit::TempDir;
+    use barnabas_protocol::records::batch::Batches;
+
+    #[tokio::test]
+    async fn fetched_batches_become_an_append_with_the_origin_and_the_commit_of_their_leader() {
+        let dir = TempDir::new();
+        let voters = LocalTransport::patient();
+        voters.start(dir.path(), 1).await;
+        let voter = voters.running.lock()[&1].voter.clone().unwrap();
+        let (requests, mut queued) = mpsc::channel(1);
+        let mut copy = RaftCopy {
+            shared: voter.peers.shared.clone(),
+            peers: voter.peers,
+            requests,
+            elections: voter.elections,
+            committed_offset: 0,
+            following: None,
+        };
+        let source = FetchSource {
+            leader: 2,
+            epoch: 4,
+            high_watermark: 2,
+            is_apache_kafka: false,
+            log: Some(LeaderLog {
+                index: 0,
+                rebuilds: 5,
+                origin: 77,
+                kraft_version: 1,
+            }),
+        };
+        let records = Bytes::from(batches(0, &[1, 3, 4]));
+        let parsed = Vec::from_iter(Batches::new(&records).map(Result::unwrap));
+        let accept = async {
+            let fetched: FetchedRequest = queued.recv().await.unwrap();
+            fetched.response.send(Ok(source.epoch)).unwrap();
+            fetched.request
+        };
+        let (appended, request) = tokio::join!(copy.append(&source, &records, &parsed), accept);
+        appended.unwrap();
+        let VoterRequest::Append(append) = request else {
+            panic!("the request is no append");
+        };
+        let header = append.header;
+        assert_eq!(
+            (header.receiver, header.rebuilds, header.origin),
+            (1, 5, 77)
+        );
+        assert_eq!((append.vote.leader, append.vote.epoch), (2, 4));
+        assert_eq!(append.batches, records);
+        let second_batch = EntryPosition {
+            index: 1,
+            epoch: 3,
+            end_offset: 2,
+        };
+        assert_eq!(append.committed, second_batch);
+        voters.stop(1).await;
+    }
+}
