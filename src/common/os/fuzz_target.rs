@@ -5,10 +5,11 @@
 #![expect(unsafe_code, reason = "libFuzzer has a C interface")]
 #![expect(clippy::unwrap_used, reason = "only tests run this code")]
 
+use std::cell::Cell;
 use std::ffi::{CString, c_char, c_int, c_void};
 use std::path::{Path, PathBuf};
 use std::sync::{Once, OnceLock};
-use std::{env, fs, slice};
+use std::{env, fs, panic, slice};
 
 use nix::sys::signal::{SigSet, Signal};
 
@@ -27,12 +28,16 @@ const SEPARATOR: &[u8] = b"\n--8<--\n";
 
 static RUNNING_TARGET: OnceLock<Target> = OnceLock::new();
 
+thread_local! {
+    static HAS_PANICKED: Cell<bool> = const { Cell::new(false) };
+}
+
 /// `name` is that of the test. The target must accept each seed, so that no seed goes stale.
 pub fn run(name: &str, seeds: &[Vec<u8>], target: Target) {
     assert!(!seeds.is_empty());
     for (nth, seed) in seeds.iter().enumerate() {
         let text = String::from_utf8_lossy(seed);
-        assert!(target(seed), "seed {nth} is refused: {text:.300}");
+        assert!(call(target, seed), "seed {nth} is refused: {text:.300}");
     }
     let findings = Path::new(FINDINGS).join(name);
     if findings.exists() {
@@ -55,8 +60,27 @@ fn replay(directory: &Path, target: Target) {
     for entry in fs::read_dir(directory).unwrap() {
         let path = entry.unwrap().path();
         println!("{}", path.display());
-        target(&fs::read(path).unwrap());
+        call(target, &fs::read(path).unwrap());
     }
+}
+
+/// Fails for a panic of our code even if that was caught. The parser of Protobuf catches the panics
+/// of its library, and would otherwise hide its own faults from the fuzzer.
+fn call(target: Target, input: &[u8]) -> bool {
+    static HOOK: Once = Once::new();
+    HOOK.call_once(|| {
+        let print = panic::take_hook();
+        panic::set_hook(Box::new(move |info| {
+            let file = info.location().map_or("", |it| it.file());
+            // Our own sources have relative paths. The standard library panics for its caller.
+            let is_in_library = Path::new(file).is_absolute() && !file.contains("/library/");
+            HAS_PANICKED.set(HAS_PANICKED.get() || !is_in_library);
+            print(info);
+        }));
+    });
+    let is_accepted = target(input);
+    assert!(!HAS_PANICKED.get(), "the target has caught a panic");
+    is_accepted
 }
 
 /// Makes one input of several parts.
@@ -103,13 +127,19 @@ extern "C" fn run_one_input(data: *const u8, size: usize) -> c_int {
     UNBLOCKED.call_once(|| SigSet::from(Signal::SIGALRM).thread_unblock().unwrap());
     // SAFETY: libFuzzer passes a buffer of this size, which it has allocated even if that is 0.
     let input = unsafe { slice::from_raw_parts(data, size) };
-    RUNNING_TARGET.get().unwrap()(input);
+    call(*RUNNING_TARGET.get().unwrap(), input);
     0
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    #[should_panic(expected = "the target has caught a panic")]
+    fn a_panic_that_the_parser_catches_is_a_fault() {
+        call(|input| panic::catch_unwind(|| input[1]).is_ok(), b"a");
+    }
 
     #[test]
     fn an_input_is_split_into_the_parts_of_which_it_was_made() {
