@@ -23,29 +23,19 @@ fn configuration() {
             .map(|it| format!("#{}={}\n", it.name, it.default_text().unwrap_or("1")));
         seeds.push([node, String::from_iter(lines).as_bytes()].concat());
     }
-    for value in VALUES {
-        seeds.push(fuzz_target::join(&[node, b"", value.as_bytes()]));
+    for text in [
+        "KAFKA_CFG_LISTENER_NAME_SASL_SSL_A__B___C",
+        "a\\u00e9\\ud83d\\ude00\\t\\\n  ${file:/a:b} ${env:c}",
+    ] {
+        seeds.push(fuzz_target::join(&[node, b"", text.as_bytes()]));
     }
     fuzz_target::run("configuration", &seeds, read_options);
 }
 
-/// Examples of the values that have a syntax of their own.
-const VALUES: [&str; 9] = [
-    "by_duration:P1DT2H3M4.5S",
-    "0:1,2:3",
-    "client_id=a.*,client_software_name=b",
-    "A://[::1]:1,B://:2,SASL_SSL://host:3",
-    "-1.5e3",
-    "s3://bucket/prefix",
-    "abfss://container@account.dfs.core.windows.net/prefix",
-    "KAFKA_CFG_LISTENER_NAME_SASL_SSL_A__B___C",
-    "a\\u00e9\\ud83d\\ude00\\t\\\n  ${file:/a:b} ${env:c}",
-];
-
-/// The input has the file of a node, the options of a topic, and a single value.
+/// The input has the file of a node, the options of a topic, and a text from the environment.
 fn read_options(input: &[u8]) -> bool {
-    let [node, topic, value] = fuzz_target::split(input);
-    read_value(&String::from_utf8_lossy(value));
+    let [node, topic, variable] = fuzz_target::split(input);
+    read_variable(&String::from_utf8_lossy(variable));
     let node = encoding::decode(node).text;
     let topic = String::from_utf8_lossy(topic);
     properties::broken_continuations(&node);
@@ -65,27 +55,10 @@ fn read_options(input: &[u8]) -> bool {
     config.topic_config(&read_values(&topic)).is_ok()
 }
 
-/// Tries a text as the value of every option, which a client can do with all but those of a file.
-fn read_value(text: &str) {
-    if text.is_empty() {
-        return;
-    }
-    for key in [BROKER_KEYS, TOPIC_KEYS, GROUP_KEYS, CLIENT_METRICS_KEYS]
-        .into_iter()
-        .flatten()
-    {
-        // DescribeConfigs returns a value in this form, and tools send it back.
-        if let Ok(value) = key.parse(text) {
-            let _ = key.parse(&value.to_string());
-        }
-    }
-    if let Ok(endpoints) = listeners::parse_endpoints(text) {
-        listeners::print_endpoints(&endpoints);
-    }
-    let _ = StoreLocation::parse(text);
-    let _ = client_metrics::parse_match(&[text.to_owned()], &client_metrics::is_plausible_pattern);
-    let _ = properties::parse_variable_value(text);
+/// Reads a text as the name of a variable, and as its value.
+fn read_variable(text: &str) {
     properties::option_of_variable(text);
+    let _ = properties::parse_variable_value(text);
     properties::placeholder_providers(text);
     let mut look_up = |_: &str, _: &str, key: &str| Ok::<_, Infallible>(Some(key.to_owned()));
     let _ = properties::replace_placeholders(text, &mut look_up);
@@ -96,6 +69,41 @@ fn read_value(text: &str) {
 
 fn read_values(text: &str) -> OptionValues {
     properties::last_values(&properties::parse_pairs(text))
+}
+
+#[test]
+fn option_values() {
+    let seeds = [
+        "by_duration:P1DT2H3M4.5S",
+        "0:1,2:3",
+        "client_id=a.*,client_software_name=b",
+        "A://[::1]:1,B://:2,SASL_SSL://host:3",
+        "-1.5e3",
+        "true",
+        "s3://bucket/prefix",
+        "abfss://container@account.dfs.core.windows.net/prefix",
+    ];
+    fuzz_target::run("option_values", &seeds.map(Vec::from), read_value);
+}
+
+/// Tries the input as the value of every option, which a client can do with most of them.
+fn read_value(input: &[u8]) -> bool {
+    let text = &String::from_utf8_lossy(input);
+    let mut is_accepted = false;
+    let tables = [BROKER_KEYS, TOPIC_KEYS, GROUP_KEYS, CLIENT_METRICS_KEYS];
+    for key in tables.into_iter().flatten() {
+        // DescribeConfigs returns a value in this form, and tools send it back.
+        if let Ok(value) = key.parse(text) {
+            is_accepted |= key.parse(&value.to_string()).is_ok();
+        }
+    }
+    if let Ok(endpoints) = listeners::parse_endpoints(text) {
+        listeners::print_endpoints(&endpoints);
+    }
+    let _ = text.parse::<listeners::HttpAddress>();
+    let _ = StoreLocation::parse(text);
+    let _ = client_metrics::parse_match(&[text.to_string()], &client_metrics::is_plausible_pattern);
+    is_accepted
 }
 
 #[test]
