@@ -77,7 +77,8 @@ fn option_values() {
         "by_duration:P1DT2H3M4.5S",
         "0:1,2:3",
         "client_id=a.*,client_software_name=b",
-        "A://[::1]:1,B://:2,SASL_SSL://host:3",
+        "PLAINTEXT://[::1]:1,SSL://:2,SASL_SSL://host:3",
+        "[::1]:8080",
         "-1.5e3",
         "true",
         "s3://bucket/prefix",
@@ -94,16 +95,38 @@ fn read_value(input: &[u8]) -> bool {
     for key in tables.into_iter().flatten() {
         // DescribeConfigs returns a value in this form, and tools send it back.
         if let Ok(value) = key.parse(text) {
-            is_accepted |= key.parse(&value.to_string()).is_ok();
+            is_accepted |= key.parse(&value.to_text()).is_ok();
         }
     }
-    if let Ok(endpoints) = listeners::parse_endpoints(text) {
-        listeners::print_endpoints(&endpoints);
+    read_listeners(text);
+    if let Ok(address) = text.parse::<listeners::HttpAddress>() {
+        assert!(
+            address
+                .to_string()
+                .parse::<listeners::HttpAddress>()
+                .is_ok()
+        );
     }
-    let _ = text.parse::<listeners::HttpAddress>();
     let _ = StoreLocation::parse(text);
     let _ = client_metrics::parse_match(&[text.to_string()], &client_metrics::is_plausible_pattern);
     is_accepted
+}
+
+/// Valid addresses must survive being printed, and a node must accept or refuse them as its own.
+fn read_listeners(text: &str) {
+    let Ok(endpoints) = listeners::parse_endpoints(text) else {
+        return;
+    };
+    let printed = listeners::print_endpoints(&endpoints);
+    let read_again = listeners::parse_endpoints(&printed).unwrap();
+    assert_eq!(read_again.len(), endpoints.len());
+    let options = [("listeners".to_owned(), printed)];
+    if let Ok((config, _)) = BrokerConfig::from_properties(&options) {
+        config.endpoints.listeners_without_host();
+        for endpoint in &config.endpoints.listeners {
+            assert!(config.endpoints.protocol(&endpoint.listener).is_some());
+        }
+    }
 }
 
 #[test]
