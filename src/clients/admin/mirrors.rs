@@ -16,7 +16,7 @@ use barnabas_protocol::private_apis::{
 };
 
 /// A change writes up to two records for each partition and one more, and the controller writes at
-/// most 10,000 for a request.
+/// most 10,000 for a request with several topics.
 const CHANGED_PARTITIONS_MAX: usize = 3000;
 
 impl<T: Transport> Admin<T> {

@@ -36,11 +36,16 @@ impl ControllerState {
                 Err(invalid("the request names the topic twice"))
             };
             results.push(changed.map(|it| records.extend(it)));
-            if records.len() > MAX_RECORDS {
+            // The change of one topic cannot be split, and a mirrored topic grows with its source.
+            // With a limit on that change, a large topic could never be promoted.
+            if records.len() > MAX_RECORDS && request.0.len() > 1 {
                 return Err(too_many_records());
             }
         }
-        Decision::new(records, results)
+        Ok(Decision {
+            records,
+            reply: results,
+        })
     }
 
     /// Refuses a broker that would let producers write to a mirrored topic. Their records would take

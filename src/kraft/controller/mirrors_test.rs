@@ -9,7 +9,7 @@ use barnabas_protocol::mirror::LinkAction::{self, Begin, Promote, Resume, Return
 use barnabas_protocol::mirror::{LinkChange, Source};
 
 use super::configs::config_record;
-use super::requests::AlterMirrors;
+use super::requests::{AlterMirrors, CreatePartitions, NewPartitions};
 use super::testkit::{TestCluster, assert_refused, new_cluster, new_topic};
 
 /// A cluster with the topic `t` on one broker.
@@ -175,4 +175,29 @@ fn no_link_changes_if_the_partitions_of_all_topics_exceed_the_limit_of_a_request
     let refused = cluster.send(AlterMirrors(vec![first, second]));
     assert_eq!(refused.unwrap_err().code, ErrorCode::PolicyViolation);
     assert_eq!(cluster.story.machine.image().mirror_links().count(), 0);
+}
+
+#[test]
+fn a_topic_with_more_partitions_than_a_request_has_records_can_be_promoted() {
+    let mut cluster = cluster(true);
+    let large = cluster.create_topic(new_topic("large", 9999, 1)).unwrap();
+    let growth = CreatePartitions {
+        topics: vec![NewPartitions {
+            name: "large".to_owned(),
+            count: 10_001,
+            assignments: None,
+        }],
+        validate_only: false,
+        quota: Default::default(),
+    };
+    cluster.send(growth).unwrap().remove(0).1.unwrap();
+    for action in [Begin, Stop, Promote] {
+        let change = LinkChange {
+            topic: large.topic_id,
+            ..cluster.link_change(action, 1)
+        };
+        assert_eq!(cluster.send(AlterMirrors(vec![change])), Ok(vec![Ok(())]));
+    }
+    let last = cluster.partition("large", 10_000);
+    assert_eq!(last.leader_epoch, LeaderEpoch(3));
 }
