@@ -77,19 +77,12 @@ pub(crate) fn filter_batch(
         return Ok(empty_batch(header, retention));
     }
     let records = Records::decompress(batch, INFLATED_BYTES_MAX)?;
-    let mut kept = Vec::new();
-    let mut count = 0_i32;
-    for record in records.iter() {
-        let record = record?;
-        count += 1;
+    let mut kept = records.parse_all()?;
+    let count = kept.len();
+    kept.retain(|record| {
         let offset = header.base_offset + i64::from(record.offset_delta);
-        if header.is_control() || is_retained(offset, &record) {
-            kept.push(record);
-        }
-    }
-    if count != header.records_count {
-        return Err(BadRecord::CutShort { index: count });
-    }
+        header.is_control() || is_retained(offset, record)
+    });
     if kept.is_empty() {
         return Ok(empty_batch(header, retention));
     }
@@ -97,7 +90,7 @@ pub(crate) fn filter_batch(
     let needs_horizon =
         header.delete_horizon_ms().is_none() && (has_tombstones || retention.is_obsolete_marker);
     let records = kept.len() as u64;
-    if records == u64::from(count.cast_unsigned()) && !needs_horizon {
+    if kept.len() == count && !needs_horizon {
         let kept = RetainedBytes::Whole;
         return Ok(FilteredBatch { kept, records });
     }
@@ -180,6 +173,19 @@ mod tests {
             let bytes = sample(codec, &[Some(b"a"), Some(b"b")]);
             let all = kept(&bytes, PLAIN, &[70, 71]);
             assert_eq!((all.kept, all.records), (RetainedBytes::Whole, 2));
+        }
+    }
+
+    #[test]
+    fn a_batch_with_more_records_than_it_declares_is_not_rewritten() {
+        for codec in [Codec::None, Codec::Zstd] {
+            let bytes = sample(codec, &[Some(b"a"), Some(b"b"), Some(b"c")]);
+            let mut batch = Batch::parse(&bytes).unwrap();
+            for count in [0, 2] {
+                batch.header.records_count = count;
+                let filtered = filter_batch(&batch, PLAIN, |offset, _| offset != 70);
+                assert!(matches!(filtered, Err(BadRecord::TrailingData)), "{count}");
+            }
         }
     }
 

@@ -529,6 +529,21 @@ impl<'a> Records<'a> {
             Some(record)
         })
     }
+
+    /// Returns all records, and fails unless they fill the batch exactly. Whoever writes the batch
+    /// again needs this check, or would drop the bytes behind the last counted record.
+    pub fn parse_all(&self) -> Result<Vec<Record<'_>>, BadRecord> {
+        if self.count < 0 {
+            return Err(BadRecord::CutShort { index: 0 });
+        }
+        let mut rest = &*self.bytes;
+        let records = (0..self.count).map(|index| Record::parse(&mut rest, index));
+        let records = records.collect::<Result<_, _>>()?;
+        if !rest.is_empty() {
+            return Err(BadRecord::TrailingData);
+        }
+        Ok(records)
+    }
 }
 
 #[cfg(test)]
