@@ -459,7 +459,8 @@ fn regexes_to_resolve(group: &ConsumerGroup, inputs: &DecisionInputs<'_>) -> Opt
         .chain(inputs.known.resolved)
         .max()?;
     let is_older = |limit_ms| !(0..=limit_ms).contains(&age_ms(at_ms));
-    let is_stale = version < inputs.view.version && is_older(REGEX_REFRESH_INTERVAL_MS);
+    let may_differ = version < inputs.view.version || inputs.known.is_result_dropped;
+    let is_stale = may_differ && is_older(REGEX_REFRESH_INTERVAL_MS);
     (is_stale || age_ms(at_ms) > inputs.config.regex_refresh_ms).then(|| all().collect())
 }
 

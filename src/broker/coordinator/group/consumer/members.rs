@@ -375,7 +375,8 @@ impl GroupMachine {
         let config = self.consumer_config(&view.image, &req.group);
         let known = self.refresh_states.entry(req.group.clone()).or_default();
         known.is_resolving = false;
-        let resolved_before = known.resolved;
+        let before = *known;
+        known.is_result_dropped = false;
         known.resolved = Some(Resolution {
             version: req.version,
             at_ms: ctx.now.wall_ms,
@@ -394,13 +395,8 @@ impl GroupMachine {
         let draft = heartbeat::apply_resolved_regexes(group, req.resolved, req.version, &inputs);
         if let Err(refusal) = self.check_size(&draft.records) {
             warn!(group = %req.group, %refusal, "resolved topics do not fit a record");
-            // A lack of memory passes without a change of the metadata. So this attempt counts as
-            // one with older metadata, which a heartbeat repeats after the usual interval.
-            if refusal.code == ErrorCode::CoordinatorNotAvailable
-                && let Some(known) = self.refresh_states.get_mut(&req.group)
-                && let Some(attempt) = &mut known.resolved
-            {
-                attempt.version -= 1;
+            if let Some(known) = self.refresh_states.get_mut(&req.group) {
+                known.is_result_dropped = refusal.code == ErrorCode::CoordinatorNotAvailable;
             }
             return;
         }
@@ -412,7 +408,8 @@ impl GroupMachine {
                 && let Some(known) = machine.refresh_states.get_mut(&req.group)
             {
                 // The next heartbeat requests the resolution again.
-                known.resolved = resolved_before;
+                known.resolved = before.resolved;
+                known.is_result_dropped = before.is_result_dropped;
             }
         });
     }

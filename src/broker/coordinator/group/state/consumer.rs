@@ -251,6 +251,9 @@ pub(crate) struct RefreshState {
     pub(crate) is_resolving: bool,
     /// The last resolution of the regular expressions.
     pub(crate) resolved: Option<Resolution>,
+    /// Whether the result of that resolution was dropped for a lack of memory. Such a lack passes
+    /// without a change of the metadata, so the resolution is repeated.
+    pub(crate) is_result_dropped: bool,
 }
 
 /// When regular expressions were resolved. A later resolution compares as greater.
