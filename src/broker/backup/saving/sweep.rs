@@ -14,10 +14,12 @@ use tokio::sync::Notify;
 use super::rounds::{Findings, Term};
 use super::service::Backup;
 use super::unfinished_topics;
+use crate::archive::Archive;
 use crate::catalog::{Catalog, CutName, SortedCuts, first_of_each_writer, have_same_writer};
-use crate::cut::CutId;
+use crate::cut::{Cut, CutId};
 use crate::fault::Fault;
 use crate::restoring::job::{Job, JobName};
+use barnabas_base::Uuid;
 use barnabas_base::logging::{error, info, warn};
 use barnabas_os::clock;
 use barnabas_tiered_storage::objects::BACKUP_FOLDER;
@@ -67,18 +69,7 @@ impl Backup {
             (findings.last.clone(), findings.since)
         };
         let catalog = self.archive.list(BACKUP_FOLDER).await?;
-        let is_cut_lost = last.time_ms > 0 && !catalog.cuts.contains(&last.name());
-        if is_cut_lost {
-            error!(cut = %last.name(), "the store does not list the last cut of the backup");
-        }
-
-        // The store was emptied, or a later coordinator has written to it. Either way the state of
-        // this coordinator is no basis for deletions. Its next round reads the store again.
-        if is_cut_lost
-            || catalog.cuts.last().is_some_and(|it| {
-                (it.id.generation, it.id.epoch) > (last.id.generation, term.epoch)
-            })
-        {
+        if is_outdated(&last, term.epoch, &catalog) {
             findings.lock().is_outdated = true;
             return Ok(true);
         }
@@ -94,7 +85,7 @@ impl Backup {
             findings.lock().lost = lost.iter().map(|it| it.0.id).collect();
             error!("the backup has lost objects, so their records are saved again: {fault}");
         }
-        let earlier_loss = self.loss_of_complete_cut(&catalog, last.id).await?;
+        let earlier_loss = loss_of_complete_cut(&self.archive, &catalog, last.id).await?;
         if let Some(first) = lost.iter().map(|it| it.0.cut).chain(earlier_loss).min() {
             // The cuts from before the first lost pack may be the only ones that can be restored,
             // so the last of them is kept beyond its retention. Older ones still expire, because a
@@ -124,20 +115,8 @@ impl Backup {
         // which the next sweep deletes, but no cut whose packs are gone.
         self.delete(term, expired.iter().map(ToString::to_string).collect())
             .await?;
-        let mut used = BTreeSet::from_iter(last.packs().map(|it| it.id));
-        for name in spared.iter().chain(&first_of_each_writer(later)) {
-            // A damaged cut cannot be restored, so it needs no packs. But the first kept cut of a
-            // coordinator also stands for that coordinator's later cuts (see `Catalog::garbage`).
-            // If it is unreadable, the needed packs are unknown, and the sweep fails.
-            let stands_for_others = later.contains(name)
-                && later
-                    .iter()
-                    .any(|it| it != name && have_same_writer(it.id, name.id));
-            match self.archive.read_cut(*name).await {
-                Err(fault) if fault.is_loss() && !stands_for_others => {}
-                cut => used.extend(cut?.packs().map(|it| it.id)),
-            }
-        }
+        let mut used = packs_of_kept_cuts(&self.archive, &spared, later).await?;
+        used.extend(last.packs().map(|it| it.id));
         self.delete(term, catalog.garbage(horizon, &used)).await?;
         let kept = [&spared, later].concat();
         let mut findings = findings.lock();
@@ -149,30 +128,6 @@ impl Backup {
             .unwrap_or(0)
             .max(findings.oldest_ms);
         Ok(kept.len() <= 1 && lost.is_empty())
-    }
-
-    /// Checks the newest complete cut if it is older than `last`, because a restore would take that
-    /// one. Returns the id of the earliest round from which it has lost an object.
-    async fn loss_of_complete_cut(
-        &self,
-        catalog: &Catalog,
-        last: CutId,
-    ) -> Result<Option<CutId>, Fault> {
-        let Some(&name) = catalog
-            .choices(None, false)
-            .first()
-            .filter(|it| it.id < last)
-        else {
-            return Ok(None);
-        };
-        match self.archive.read_cut(name).await {
-            Err(fault) if fault.is_loss() => Ok(Some(name.id)),
-            cut => Ok(cut?
-                .packs()
-                .filter(|it| catalog.check(it).is_err())
-                .map(|it| it.cut)
-                .min()),
-        }
     }
 
     /// The cuts from which another cluster is being restored. This deletes the jobs, or records, of
@@ -218,4 +173,63 @@ impl Backup {
         info!(objects, "deleted expired objects of the backup");
         Ok(())
     }
+}
+
+/// Whether the store was emptied, or a later coordinator has written to it. Either way the state of
+/// the coordinator in `epoch`, whose last cut is `last`, is no basis for deletions. Its next round
+/// reads the store again.
+fn is_outdated(last: &Cut, epoch: i32, catalog: &Catalog) -> bool {
+    if last.time_ms > 0 && !catalog.cuts.contains(&last.name()) {
+        error!(cut = %last.name(), "the store does not list the last cut of the backup");
+        return true;
+    }
+    let newest = catalog.cuts.last();
+    newest.is_some_and(|it| (it.id.generation, it.id.epoch) > (last.id.generation, epoch))
+}
+
+/// Checks the newest complete cut if it is older than `last`, because a restore would take that
+/// one. Returns the id of the earliest round from which it has lost an object.
+async fn loss_of_complete_cut(
+    archive: &Archive,
+    catalog: &Catalog,
+    last: CutId,
+) -> Result<Option<CutId>, Fault> {
+    let Some(&name) = catalog
+        .choices(None, false)
+        .first()
+        .filter(|it| it.id < last)
+    else {
+        return Ok(None);
+    };
+    match archive.read_cut(name).await {
+        Err(fault) if fault.is_loss() => Ok(Some(name.id)),
+        cut => Ok(cut?
+            .packs()
+            .filter(|it| catalog.check(it).is_err())
+            .map(|it| it.cut)
+            .min()),
+    }
+}
+
+/// The packs from before the horizon that the `spared` cuts and the `later` ones may need.
+async fn packs_of_kept_cuts(
+    archive: &Archive,
+    spared: &[CutName],
+    later: &[CutName],
+) -> Result<BTreeSet<Uuid>, Fault> {
+    let mut used = BTreeSet::new();
+    for name in spared.iter().chain(&first_of_each_writer(later)) {
+        // A damaged cut cannot be restored, so it needs no packs. But the first kept cut of a
+        // coordinator also stands for that coordinator's later cuts (see `Catalog::garbage`).
+        // If it is unreadable, the needed packs are unknown, and the sweep fails.
+        let stands_for_others = later.contains(name)
+            && later
+                .iter()
+                .any(|it| it != name && have_same_writer(it.id, name.id));
+        match archive.read_cut(*name).await {
+            Err(fault) if fault.is_loss() && !stands_for_others => {}
+            cut => used.extend(cut?.packs().map(|it| it.id)),
+        }
+    }
+    Ok(used)
 }
