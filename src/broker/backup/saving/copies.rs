@@ -21,6 +21,7 @@ use super::compaction::{self, Cleaner, Verdict};
 use super::messages::{Context, Position, Save, Saved, Task};
 use super::pacing::{self, Schedule};
 use super::packing::{PackWriter, SLICE_BYTES};
+use super::remote_part::RemotePart;
 use super::service::Backup;
 use crate::archive::Slice;
 use crate::cut::{LogCopy, OwnPack, SavedLog, Tail};
@@ -29,7 +30,6 @@ use barnabas_base::Uuid;
 use barnabas_base::logging::error;
 use barnabas_log::fault::WithPath;
 use barnabas_log::read::{LookupResult, ReadRange};
-use barnabas_metadata::remote_segments::{COPY_STARTED, SegmentLeaderEpochEntry};
 use barnabas_os::{clock, random};
 use barnabas_protocol::records::any_batch::AnyBatches;
 use barnabas_replica::partition::Partition;
@@ -295,35 +295,19 @@ impl Copier<'_> {
         {
             start = log.copy.start;
         }
-        let (remote, has_all) = tiered.segments_with(partition, log_start..start).await?;
-        // Retention may have deleted remote segments since the start offset was read. The log is
-        // then left to the next round, which reads a newer start.
-        let has_expired = !has_all && partition.reader().log_start_offset() > log_start;
-        // A remote segment that reaches beyond the end of the cut would restore records that do not
-        // belong to it. That does not apply if an unclean election has removed those records from
-        // the log, because the leader epochs then exclude them.
-        let entries = epochs.entries();
-        if has_expired
-            || remote.iter().any(|it| {
-                it.offsets.end > position.end && it.agreed_end(&entries) > Some(position.end)
-            })
+        let (segments, is_complete) = tiered.segments_with(partition, log_start..start).await?;
+        let remote = RemotePart {
+            offsets: log_start..start,
+            segments,
+            is_complete,
+            epochs: epochs.entries(),
+        };
+        if remote.has_expired(partition.reader().log_start_offset())
+            || remote.reaches_beyond(position.end)
         {
             return Ok(false);
         }
-        log.log_start = log_start;
-        log.remote = remote
-            .iter()
-            .map(|it| it.to_record(&log.partition, COPY_STARTED))
-            .collect();
-        let before = entries
-            .into_iter()
-            .filter(|it| log.log_start < start && it.1 < start);
-        log.remote_epochs = before
-            .map(|(leader_epoch, offset)| SegmentLeaderEpochEntry {
-                leader_epoch,
-                offset,
-            })
-            .collect();
+        remote.record_in(log);
         for copy in [&mut log.copy].into_iter().chain(&mut log.renewal) {
             *copy = std::mem::take(copy).fit_to(start, &has_prefix);
         }

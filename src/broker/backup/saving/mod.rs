@@ -7,6 +7,7 @@
 //! - `moment`: it finds ends of all logs that belong together.
 //! - `dispatch`: it has the leaders save the logs that have changed.
 //! - `copies`: a leader continues the copies of its logs.
+//! - `remote_part`: the remote segments that precede a copy.
 //! - `compaction`: decides whether batches that the cleaner has thinned out fit a copy.
 //! - `packing`: fills and uploads packs.
 //! - `pacing`: spreads those uploads over time.
@@ -21,6 +22,7 @@ mod messages;
 mod moment;
 mod pacing;
 mod packing;
+mod remote_part;
 mod rounds;
 mod service;
 mod sweep;
