@@ -56,3 +56,93 @@ impl RemotePart {
             .collect();
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::fault::Fault;
+    use crate::testkit::{empty_log, topic_id};
+    use barnabas_base::{NodeId, Uuid};
+
+    /// A segment with records of leader epoch 1.
+    fn segment(offsets: Range<i64>) -> Arc<RemoteSegment> {
+        Arc::new(RemoteSegment {
+            id: Uuid::ONE,
+            epochs: vec![(1, offsets.start)],
+            offsets,
+            size: 1,
+            max_timestamp_ms: 0,
+            has_aborted: false,
+            broker: NodeId(1),
+            started_ms: 0,
+            origin: None,
+        })
+    }
+
+    /// The offsets from 10 to 30 of a log. Another replica, whose segments begin at other offsets,
+    /// has uploaded them.
+    fn remote_part() -> RemotePart {
+        RemotePart {
+            offsets: 10..30,
+            segments: vec![segment(5..20), segment(20..40)],
+            is_complete: true,
+            epochs: vec![(1, 0)],
+        }
+    }
+
+    #[test]
+    fn a_segment_may_overlap_the_copy_but_not_pass_the_end_of_the_cut() {
+        assert!(!remote_part().reaches_beyond(40));
+        assert!(remote_part().reaches_beyond(39));
+    }
+
+    #[test]
+    fn records_that_an_unclean_election_has_removed_do_not_pass_the_end_of_the_cut() {
+        let remote = RemotePart {
+            epochs: vec![(1, 0), (2, 35)],
+            ..remote_part()
+        };
+        assert!(!remote.reaches_beyond(35));
+        assert!(remote.reaches_beyond(34));
+    }
+
+    #[test]
+    fn a_missing_segment_has_expired_only_if_the_log_start_has_moved() {
+        assert!(!remote_part().has_expired(20));
+        let remote = RemotePart {
+            segments: vec![segment(20..40)],
+            is_complete: false,
+            ..remote_part()
+        };
+        assert!(remote.has_expired(20));
+
+        // Otherwise it is lost, and no later round would find it.
+        assert!(!remote.has_expired(10));
+        let mut log = empty_log("t", topic_id(1));
+        log.copy.start = 30;
+        remote.record_in(&mut log);
+        let checked = log.check_remote_part();
+        assert!(matches!(checked, Err(Fault::Gap { offset: 10, .. })));
+    }
+
+    #[test]
+    fn a_cut_names_the_segments_and_epochs_before_the_copy_until_they_expire() {
+        let mut remote = RemotePart {
+            epochs: vec![(1, 0), (2, 30)],
+            ..remote_part()
+        };
+        let mut log = empty_log("t", topic_id(1));
+        remote.record_in(&mut log);
+        assert_eq!(log.log_start, 10);
+        let starts = Vec::from_iter(log.remote.iter().map(|it| it.start_offset));
+        assert_eq!(starts, [5, 20]);
+        let epochs = Vec::from_iter(log.remote_epochs.iter().map(|it| it.leader_epoch));
+        assert_eq!(epochs, [1]);
+
+        remote.offsets = 40..40;
+        remote.segments.clear();
+        remote.record_in(&mut log);
+        assert_eq!(log.log_start, 40);
+        assert!(log.remote.is_empty() && log.remote_epochs.is_empty());
+    }
+}
