@@ -233,3 +233,114 @@ async fn packs_of_kept_cuts(
     }
     Ok(used)
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::cut::Pack;
+    use crate::testkit::{TestBackup, cut};
+
+    /// A complete cut that needs the packs of these rounds, each of which has one object.
+    fn cut_with_packs(number: i64, rounds: &[u8]) -> Cut {
+        let pack = |&round: &u8| Pack {
+            cut: cut(round.into(), &[]).id,
+            id: Uuid([round; 16]),
+            objects: 1,
+            bytes: 1,
+        };
+        Cut {
+            time_ms: number,
+            shared: rounds.iter().map(pack).collect(),
+            ..cut(number, &[])
+        }
+    }
+
+    /// Stores a cut with its packs.
+    async fn write(backup: &TestBackup, cut: &Cut) -> CutName {
+        for pack in &cut.shared {
+            backup.overwrite(&pack.key(0), b"x");
+        }
+        backup.archive.write_cut(cut).await.unwrap();
+        cut.name()
+    }
+
+    fn listing(cuts: &[&Cut]) -> Catalog {
+        Catalog::new(0, cuts.iter().map(|it| (it.name().to_string(), 1)))
+    }
+
+    /// The number of the earliest round with a loss, as a sweep after the cut `last` finds it.
+    async fn earliest_loss(backup: &TestBackup, last: i64) -> Result<Option<i64>, Fault> {
+        let catalog = backup.archive.list_all().await.unwrap();
+        let loss = loss_of_complete_cut(&backup.archive, &catalog, cut(last, &[]).id).await?;
+        Ok(loss.map(|it| it.number))
+    }
+
+    #[test]
+    fn a_coordinator_whose_last_cut_is_lost_is_outdated() {
+        let older = cut_with_packs(1, &[]);
+        let last = cut_with_packs(2, &[]);
+        assert!(!is_outdated(&last, 1, &listing(&[&older, &last])));
+        assert!(is_outdated(&last, 1, &listing(&[&older])));
+        assert!(is_outdated(&last, 1, &listing(&[])));
+        assert!(
+            !is_outdated(&Cut::default(), 1, &listing(&[])),
+            "no cut yet"
+        );
+    }
+
+    #[test]
+    fn a_cut_of_a_successor_or_of_a_restore_makes_a_coordinator_outdated() {
+        let last = cut_with_packs(1, &[]);
+        let mut next = cut_with_packs(2, &[]);
+        assert!(!is_outdated(&last, 1, &listing(&[&last, &next])));
+        next.id.epoch = 2;
+        assert!(is_outdated(&last, 1, &listing(&[&last, &next])));
+        // The successor itself continues the cut of its predecessor.
+        assert!(!is_outdated(&last, 2, &listing(&[&last, &next])));
+        next.id.generation = 1;
+        next.id.epoch = 0;
+        assert!(is_outdated(&last, 2, &listing(&[&last, &next])));
+    }
+
+    #[tokio::test]
+    async fn an_unreadable_cut_stops_a_sweep_only_if_it_stands_for_others() {
+        let backup = TestBackup::new();
+        let first = write(&backup, &cut_with_packs(1, &[1])).await;
+        let second = write(&backup, &cut_with_packs(2, &[1, 2])).await;
+        let mut of_successor = cut_with_packs(3, &[3]);
+        of_successor.id.epoch = 2;
+        let third = write(&backup, &of_successor).await;
+        let used = async |spared: &[CutName], later: &[CutName]| {
+            let packs = packs_of_kept_cuts(&backup.archive, spared, later).await;
+            packs.map(|ids| Vec::from_iter(ids.iter().map(|it| it.0[0])))
+        };
+        assert_eq!(used(&[first], &[third]).await.unwrap(), [1, 3]);
+
+        backup.overwrite(&first.to_string(), b"damaged");
+        assert!(used(&[], &[first, second]).await.unwrap_err().is_loss());
+        assert_eq!(used(&[], &[first, third]).await.unwrap(), [3]);
+        assert_eq!(used(&[first], &[second, third]).await.unwrap(), [1, 2, 3]);
+
+        backup.fail_reads_of(&first.to_string());
+        assert!(used(&[first], &[third]).await.unwrap_err().may_pass());
+    }
+
+    #[tokio::test]
+    async fn the_cut_that_a_restore_would_take_is_checked_while_later_ones_are_incomplete() {
+        let backup = TestBackup::new();
+        let complete = cut_with_packs(4, &[2, 3, 4]);
+        let key = write(&backup, &complete).await.to_string();
+        let mut last = cut_with_packs(5, &[5]);
+        last.is_complete = false;
+        write(&backup, &last).await;
+        assert_eq!(earliest_loss(&backup, 5).await.unwrap(), None);
+
+        backup.lose(&complete.shared[1].key(0));
+        backup.lose(&complete.shared[2].key(0));
+        assert_eq!(earliest_loss(&backup, 5).await.unwrap(), Some(3));
+        backup.overwrite(&key, b"damaged");
+        assert_eq!(earliest_loss(&backup, 5).await.unwrap(), Some(4));
+        backup.fail_reads_of(&key);
+        assert!(earliest_loss(&backup, 5).await.unwrap_err().may_pass());
+    }
+}
