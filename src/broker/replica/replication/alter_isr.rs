@@ -139,3 +139,182 @@ impl ReplicaManager {
         partition.handle_event(|it, end| it.isr_decided(proposal, decision, end, clock::now()));
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use std::collections::VecDeque;
+    use std::future::ready;
+    use std::sync::Arc;
+
+    use bytes::{Bytes, BytesMut};
+    use futures_util::future::BoxFuture;
+    use kafka_protocol::messages::alter_partition_response::{PartitionData, TopicData};
+    use kafka_protocol::messages::{AlterPartitionRequest, AlterPartitionResponse};
+    use kafka_protocol::messages::{RequestHeader, ResponseHeader};
+    use kafka_protocol::protocol::{Decodable, Encodable};
+    use parking_lot::Mutex;
+    use tokio::sync::watch;
+
+    use super::*;
+    use crate::dirs::moves_test::{ME, TestNode};
+    use crate::metadata_updates_test::{apply, creation_on, election, topic_id};
+    use crate::partition::Partition;
+    use barnabas_base::{LeaderEpoch, NodeId};
+    use barnabas_client::{
+        ControllerLocation, ControllerRoute, HostAndPort, LocalController, NodeConnector,
+    };
+    use barnabas_log::testkit::{batch, client_append};
+    use barnabas_metadata::record::PartitionChangeRecord;
+    use barnabas_os::testkit::TempDir;
+    use barnabas_protocol::error::ErrorCode;
+
+    const OTHER: NodeId = NodeId(2);
+
+    enum Failure {
+        NoResponse,
+        OfRequest(ErrorCode),
+        OfPartitions(ErrorCode),
+    }
+
+    /// A controller in this process that accepts all proposals once its failures are used up.
+    struct Controller {
+        failures: Mutex<VecDeque<Failure>>,
+        requests: Mutex<Vec<AlterPartitionRequest>>,
+    }
+
+    impl LocalController for Controller {
+        fn execute(&self, mut request: Bytes) -> BoxFuture<'static, Result<Bytes, String>> {
+            let header = RequestHeader::decode(&mut request, 2).unwrap();
+            let version = header.request_api_version;
+            let request = AlterPartitionRequest::decode(&mut request, version).unwrap();
+            self.requests.lock().push(request.clone());
+            let failure = self.failures.lock().pop_front();
+            let response = match failure {
+                Some(Failure::NoResponse) => return Box::pin(ready(Err("stopped".to_owned()))),
+                Some(Failure::OfRequest(code)) => {
+                    AlterPartitionResponse::default().with_error_code(code.code())
+                }
+                Some(Failure::OfPartitions(code)) => response_to(&request, code.code()),
+                None => response_to(&request, 0),
+            };
+            let mut bytes = BytesMut::new();
+            ResponseHeader::default().encode(&mut bytes, 1).unwrap();
+            response.encode(&mut bytes, version).unwrap();
+            Box::pin(ready(Ok(bytes.freeze())))
+        }
+    }
+
+    /// The response to a request for one partition.
+    fn response_to(request: &AlterPartitionRequest, error_code: i16) -> AlterPartitionResponse {
+        let topic = &request.topics[0];
+        let proposal = &topic.partitions[0];
+        let members = proposal.new_isr_with_epochs.iter();
+        let partition = PartitionData::default()
+            .with_error_code(error_code)
+            .with_leader_epoch(proposal.leader_epoch)
+            .with_partition_epoch(proposal.partition_epoch + 1)
+            .with_isr(members.map(|it| it.broker_id).collect());
+        let topic = TopicData::default()
+            .with_topic_id(topic.topic_id)
+            .with_partitions(vec![partition]);
+        AlterPartitionResponse::default().with_topics(vec![topic])
+    }
+
+    /// A leader that has proposed to remove the follower for which its three records wait.
+    fn shrinking_leader(dir: &TempDir) -> (TestNode, Arc<Partition>) {
+        let node = TestNode::start_on(&[dir.path().to_owned()], None, 0);
+        apply(&node.manager, creation_on(1, &[ME, OTHER]));
+        let partition = node.manager.partition(topic_id(1), 0).unwrap();
+        let appended = partition.with_log(|log| log.append(&batch(3, 10), client_append(0)));
+        appended.unwrap();
+        let later = clock::now() + Duration::from_secs(3600);
+        partition.handle_event(|it, end| it.check_lag(end, later));
+        assert!(partition.leadership().proposal().is_some());
+        (node, partition)
+    }
+
+    /// Sends proposals for ten seconds of the paused clock, and returns the requests.
+    async fn send(
+        node: &TestNode,
+        failures: impl IntoIterator<Item = Failure>,
+    ) -> Vec<AlterPartitionRequest> {
+        let controller = Arc::new(Controller {
+            failures: Mutex::new(failures.into_iter().collect()),
+            requests: Mutex::default(),
+        });
+        let (_sender, location) = watch::channel(Some(ControllerLocation {
+            id: ME,
+            epoch: LeaderEpoch(1),
+            address: HostAndPort {
+                host: "127.0.0.1".into(),
+                port: 0,
+            },
+        }));
+        let route = ControllerRoute {
+            node_id: ME,
+            location,
+            connector: NodeConnector::new("PLAINTEXT", None),
+            local: Some(controller.clone()),
+        };
+        let sending = Box::pin(node.manager.send_isr_proposals(1, route.channel()));
+        let _ = clock::timeout(Duration::from_secs(10), sending).await;
+        controller.requests.lock().clone()
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_proposal_is_sent_again_until_the_controller_decides() {
+        let dir = TempDir::in_memory();
+        let (node, partition) = shrinking_leader(&dir);
+        let failures = [
+            Failure::NoResponse,
+            Failure::OfRequest(ErrorCode::StaleBrokerEpoch),
+            Failure::OfPartitions(ErrorCode::UnknownServerError),
+        ];
+        let requests = send(&node, failures).await;
+        assert_eq!(requests.len(), 4);
+        assert!(requests.iter().all(|it| *it == requests[0]));
+        assert_eq!(partition.leader_and_isr().isr, [ME]);
+        assert_eq!(partition.high_watermark(), 3);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn lasting_refusals_slow_the_retries_down_and_commit_nothing() {
+        let dir = TempDir::in_memory();
+        let (node, partition) = shrinking_leader(&dir);
+        let refusals = (0..1000).map(|_| Failure::OfRequest(ErrorCode::ClusterAuthorizationFailed));
+        let requests = send(&node, refusals).await.len();
+        assert!((20..100).contains(&requests), "{requests}");
+        assert_eq!(partition.leader_and_isr().isr, [ME, OTHER]);
+        assert_eq!(partition.high_watermark(), 0);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn an_outdated_proposal_is_not_repeated_but_waits_for_the_metadata() {
+        let dir = TempDir::in_memory();
+        let (node, partition) = shrinking_leader(&dir);
+
+        // The controller has applied the first request, whose response is lost.
+        let failures = [
+            Failure::NoResponse,
+            Failure::OfPartitions(ErrorCode::InvalidUpdateVersion),
+        ];
+        assert_eq!(send(&node, failures).await.len(), 2);
+        assert_eq!(partition.high_watermark(), 0);
+        let change = PartitionChangeRecord {
+            topic_id: topic_id(1),
+            partition_id: 0,
+            isr: Some(vec![ME]),
+            ..PartitionChangeRecord::default()
+        };
+        apply(&node.manager, [change.into()]);
+        assert_eq!(partition.high_watermark(), 3);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_former_leader_does_not_send_its_proposal() {
+        let dir = TempDir::in_memory();
+        let (node, _) = shrinking_leader(&dir);
+        apply(&node.manager, [election(1, &[OTHER, ME])]);
+        assert!(send(&node, []).await.is_empty());
+    }
+}
