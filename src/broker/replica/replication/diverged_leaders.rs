@@ -79,3 +79,122 @@ impl ReplicaManager {
         Ok(())
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::dirs::hanging_test::{make_stuck, make_working};
+    use crate::dirs::moves_test::{ME, TestNode};
+    use crate::metadata_updates_test::{apply, creation_on, election, topic_id};
+    use barnabas_base::NodeId;
+    use barnabas_log::testkit::{batch, client_append, marker_batch};
+    use barnabas_metadata::mirrors::{fork_record, link_record};
+    use barnabas_metadata::record::Record;
+    use barnabas_os::testkit::TempDir;
+    use barnabas_protocol::mirror::{Fork, Link, LinkState};
+
+    const OTHER: NodeId = NodeId(2);
+    const FIRST_EPOCH: LeaderEpoch = LeaderEpoch(1);
+
+    /// A node with two log directories.
+    fn start(dir: &TempDir) -> Arc<ReplicaManager> {
+        let paths = [dir.path().join("a"), dir.path().join("b")];
+        Arc::new(TestNode::start_on(&paths, None, 0).manager)
+    }
+
+    /// A held leader in the log directory `dir_index`, with six records and a fork at offset 3.
+    fn diverged(manager: &ReplicaManager, number: u32, dir_index: usize) -> Arc<Partition> {
+        let topic = topic_id(number);
+        let mut creation = creation_on(number, &[ME, OTHER]);
+        if let Record::Partition(it) = &mut creation[2] {
+            it.directories[0] = manager.dirs().dirs()[dir_index].id();
+        }
+        apply(manager, creation);
+        let partition = manager.partition(topic, 0).unwrap();
+        for _ in 0..2 {
+            let appended = partition.with_log(|log| log.append(&batch(3, 10), client_append(0)));
+            appended.unwrap();
+        }
+        let mut link = Link {
+            state: LinkState::Copying,
+            generation: 2,
+            first_epoch: FIRST_EPOCH,
+            first_partitions: 1,
+            ..Link::default()
+        };
+        link.source.cluster_id = "source".into();
+        let fork = Fork {
+            partition: 0,
+            epoch: FIRST_EPOCH,
+            offset: 3,
+        };
+        let reversal = [
+            link_record(topic, &link),
+            fork_record(topic, fork, &[]),
+            election(number, &[ME, OTHER]),
+        ];
+        apply(manager, reversal);
+        assert_eq!(partition.held_fork(), Some((FIRST_EPOCH, 3)));
+        partition
+    }
+
+    /// Whether a partition serves requests as the leader, and its log end offset.
+    fn state(partition: &Partition) -> (bool, i64) {
+        let is_serving = partition.check_leader(-1).is_ok();
+        (is_serving, partition.reader().log_end_offset())
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_leader_on_a_stuck_disk_stays_held_until_it_can_be_shortened() {
+        let dir = TempDir::in_memory();
+        let manager = start(&dir);
+        let partition = diverged(&manager, 1, 0);
+        make_stuck(&partition.dir()).await;
+        let tasks = Tasks::new();
+        manager.start_shortening_diverged_leaders(&tasks);
+        clock::sleep(RETRY_DELAY * 3).await;
+        assert_eq!(partition.held_epoch(), Some(FIRST_EPOCH));
+        assert_eq!(state(&partition), (false, 6));
+
+        make_working(&partition.dir()).await;
+        clock::sleep(RETRY_DELAY * 2).await;
+        assert_eq!(state(&partition), (true, 3));
+        assert_eq!(partition.reader().latest_epoch(), Some(FIRST_EPOCH));
+    }
+
+    #[tokio::test]
+    async fn a_leader_that_was_replaced_while_it_was_held_keeps_its_log() {
+        let dir = TempDir::in_memory();
+        let manager = start(&dir);
+        let partition = diverged(&manager, 1, 0);
+        apply(&manager, [election(1, &[OTHER, ME])]);
+        let begun = manager.give_up_tail(&partition, FIRST_EPOCH, 3, None).await;
+        assert!(matches!(begun, Err(PartitionFault::NotLeader)));
+        assert!(manager.shorten(&partition).await, "no further attempt");
+        assert_eq!(state(&partition), (false, 6));
+    }
+
+    #[tokio::test]
+    async fn a_late_release_does_not_end_the_hold_of_the_next_epoch() {
+        let dir = TempDir::in_memory();
+        let manager = start(&dir);
+        let partition = diverged(&manager, 1, 0);
+        apply(&manager, [election(1, &[ME, OTHER])]);
+        partition.release(FIRST_EPOCH);
+        assert_eq!(state(&partition), (false, 6));
+        assert!(manager.shorten(&partition).await);
+        assert_eq!(state(&partition), (true, 3));
+    }
+
+    #[tokio::test]
+    async fn a_held_leader_leaves_markers_to_the_source_of_its_mirror() {
+        let dir = TempDir::in_memory();
+        let manager = start(&dir);
+        let partition = diverged(&manager, 1, 0);
+        let append = |epoch| partition.append_while_held(epoch, marker_batch(7, false));
+        append(FIRST_EPOCH).await.unwrap();
+        let outdated = append(LeaderEpoch(0)).await;
+        assert!(matches!(outdated, Err(PartitionFault::NotLeader)));
+        assert_eq!(state(&partition), (false, 6));
+    }
+}
