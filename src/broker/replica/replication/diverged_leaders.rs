@@ -29,11 +29,17 @@ impl ReplicaManager {
         tasks.spawn_until_stopped("diverged-leaders", async move {
             loop {
                 let queue = &this.background.diverged_leaders;
+                let mut has_failed = false;
                 for partition in this.next_partitions_of(queue).await {
                     if !this.shorten(&partition).await {
                         queue.insert(partition.key());
-                        clock::sleep(RETRY_DELAY).await;
+                        has_failed = true;
                     }
+                }
+                // One delay serves all failures, so that the partitions of a full or stuck disk do
+                // not keep those of other disks waiting.
+                if has_failed {
+                    clock::sleep(RETRY_DELAY).await;
                 }
             }
         });
@@ -196,5 +202,18 @@ mod tests {
         let outdated = append(LeaderEpoch(0)).await;
         assert!(matches!(outdated, Err(PartitionFault::NotLeader)));
         assert_eq!(state(&partition), (false, 6));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn leaders_on_a_stuck_disk_do_not_delay_those_on_another() {
+        let dir = TempDir::in_memory();
+        let manager = start(&dir);
+        let stuck = diverged(&manager, 1, 0);
+        let healthy = diverged(&manager, 2, 1);
+        make_stuck(&stuck.dir()).await;
+        let tasks = Tasks::new();
+        manager.start_shortening_diverged_leaders(&tasks);
+        clock::sleep(RETRY_DELAY / 2).await;
+        assert_eq!(state(&healthy), (true, 3));
     }
 }
