@@ -264,11 +264,13 @@ impl ReplicaManager {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::dirs::moves_test::TestNode;
     use crate::testkit::leader;
     use barnabas_base::{NodeId, PartitionEpoch};
     use barnabas_log::config::{LogConfig, Tiering};
     use barnabas_log::testkit::{batch, client_append, producer_batch};
     use barnabas_metadata::image::brokers::Brokers;
+    use barnabas_os::sim_disk::{self, Lack};
     use barnabas_os::testkit::TempDir;
 
     const ME: NodeId = NodeId(1);
@@ -385,5 +387,65 @@ mod tests {
         let partition = starting_with(&dir, &batch(3, 10));
         assert!(partition.hold_if_incomplete(&election(LeaderEpoch::REBUILD_GAP), false));
         assert!(partition.is_held_for_rebuild());
+    }
+
+    /// A node whose partition has three records, and is held in epoch 0.
+    fn held_node(dir: &TempDir) -> TestNode {
+        let node = TestNode::start_on(&[dir.path().to_owned()], None, 0);
+        node.append(3);
+        node.partition().hold(LeaderEpoch(0));
+        node
+    }
+
+    /// Continues the held log behind remote segments that end at offset 10.
+    fn continue_at_ten(node: &TestNode) -> Result<(), PartitionFault> {
+        let held = node.partition();
+        let position = FollowerPosition {
+            leader_epoch: LeaderEpoch(0),
+            log_start_offset: 0,
+            log_end_offset: node.end(),
+            last_epoch: held.reader().epoch_at(node.end() - 1),
+            bytes_max: 0,
+        };
+        let mut history = History {
+            log_start: 0,
+            end_offset: 10,
+            epochs: vec![(0, 0)],
+            producers: Vec::new(),
+        };
+        // This encodes a valid snapshot without producers.
+        history.forget_producers();
+        let truncation = Truncation::BehindRemotePart(Arc::new(history));
+        node.manager.replace_held_log(&held, &position, &truncation)
+    }
+
+    #[test]
+    fn a_held_log_that_a_full_disk_has_left_short_is_continued_by_the_next_attempt() {
+        let dir = TempDir::in_memory();
+        let node = held_node(&dir);
+        sim_disk::start_recording_in(dir.path()).unwrap();
+        sim_disk::set_lack(Some(Lack::Space));
+        let continued = continue_at_ten(&node);
+        sim_disk::stop_recording();
+        assert!(matches!(continued, Err(PartitionFault::NotLeader)));
+        assert_eq!(node.end(), 0);
+
+        continue_at_ten(&node).unwrap();
+        assert_eq!(node.end(), 10);
+    }
+
+    #[test]
+    fn a_held_log_keeps_its_records_while_descriptors_are_lacking() {
+        let dir = TempDir::in_memory();
+        let node = held_node(&dir);
+        sim_disk::start_recording_in(dir.path()).unwrap();
+        sim_disk::set_lack(Some(Lack::Descriptors { opens_left: 0 }));
+        let continued = continue_at_ten(&node);
+        sim_disk::stop_recording();
+        assert!(matches!(continued, Err(PartitionFault::Write(it)) if it.is_transient()));
+        assert_eq!(node.end(), 3);
+
+        continue_at_ten(&node).unwrap();
+        assert_eq!(node.end(), 10);
     }
 }
