@@ -15,7 +15,9 @@ use super::rounds::{Findings, Term};
 use super::service::Backup;
 use super::unfinished_topics;
 use crate::archive::Archive;
-use crate::catalog::{Catalog, CutName, SortedCuts, first_of_each_writer, have_same_writer};
+use crate::catalog::{
+    Catalog, CutName, SortedCuts, first_of_each_writer, have_same_writer, round_of_pack,
+};
 use crate::cut::{Cut, CutId};
 use crate::fault::Fault;
 use crate::restoring::job::{Job, JobName};
@@ -202,7 +204,11 @@ async fn loss_of_complete_cut(
         return Ok(None);
     };
     match archive.read_cut(name).await {
-        Err(fault) if fault.is_loss() => Ok(Some(name.id)),
+        Err(fault) if fault.is_loss() => {
+            // If the lost object is a base, the earlier cuts that share it are unreadable too.
+            let round_of_base = fault.lost_object().and_then(round_of_pack);
+            Ok(round_of_base.or(Some(name.id)))
+        }
         cut => Ok(cut?
             .packs()
             .filter(|it| catalog.check(it).is_err())
@@ -237,7 +243,9 @@ async fn packs_of_kept_cuts(
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::archive::{BASE_COPIES, compress};
     use crate::cut::Pack;
+    use crate::difference::Difference;
     use crate::testkit::{TestBackup, cut};
 
     /// A complete cut that needs the packs of these rounds, each of which has one object.
@@ -342,5 +350,25 @@ mod tests {
         assert_eq!(earliest_loss(&backup, 5).await.unwrap(), Some(4));
         backup.fail_reads_of(&key);
         assert!(earliest_loss(&backup, 5).await.unwrap_err().may_pass());
+    }
+
+    #[tokio::test]
+    async fn the_loss_of_a_base_dates_from_the_round_that_wrote_it() {
+        let backup = TestBackup::new();
+        let archive = &backup.archive;
+        let base = cut(2, &[]);
+        let mut complete = cut(4, &[]);
+        complete.base.cut = base.id;
+        complete.base.objects = BASE_COPIES;
+        for key in complete.base.keys() {
+            let content = compress(&base).await.unwrap();
+            archive.write(key, content, None).await.unwrap();
+        }
+        let difference = Difference::between(&base, &complete);
+        archive.write_difference(&difference).await.unwrap();
+
+        // Cut 3 has the same base, so only the cuts before the second can still be restored.
+        complete.base.keys().for_each(|key| backup.lose(&key));
+        assert_eq!(earliest_loss(&backup, 5).await.unwrap(), Some(2));
     }
 }
