@@ -200,6 +200,18 @@ fn the_bytes_between_two_offsets_are_counted() {
     assert_eq!(reader.size(), sizes.iter().sum::<u64>());
 }
 
+/// A move between directories would otherwise never find its copy of an idle log complete.
+#[test]
+fn no_bytes_follow_the_end_of_a_log_that_was_just_opened() {
+    let dir = TempDir::new();
+    let mut log = open_crashed(dir.path(), small_segments());
+    append(&mut log, &batch(1, 300));
+    drop(log);
+    let log = open_crashed(dir.path(), small_segments());
+    assert_eq!(log.reader().log_end_offset(), 1);
+    assert_eq!(log.reader().bytes_between(1, 1), 0);
+}
+
 #[test]
 fn segments_roll_by_size_age_and_index_space() {
     let dir = TempDir::new();

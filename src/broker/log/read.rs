@@ -434,6 +434,10 @@ impl LogReader {
     /// The approximate number of bytes between two offsets, computed without reading a file. A
     /// fetch that waits for `fetch.min.bytes` uses it.
     pub fn bytes_between(&self, start_offset: i64, end_offset: i64) -> u64 {
+        // Without positions in memory, as after a start, the whole segment would be counted.
+        if start_offset >= end_offset {
+            return 0;
+        }
         let segments = self.shared.segments();
         let mut bytes = 0;
         for (at, segment) in segments.iter().enumerate() {
