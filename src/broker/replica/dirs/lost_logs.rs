@@ -151,6 +151,14 @@ impl ReplicaManager {
         reported.into_iter().map(|(_, name)| name.topic).collect()
     }
 
+    /// Whether the metadata records the loss of this replica's log, so that no clean election can
+    /// choose it, whatever log it finds.
+    pub(super) fn is_known_as_lost(&self, registration: &topics::Partition) -> bool {
+        registration.directory(self.node) == Some(EMPTY)
+            && !registration.isr.contains(&self.node)
+            && !registration.elr.contains(&self.node)
+    }
+
     /// Whether another replica leads, and this one cannot be elected before it has caught up.
     pub(crate) fn can_copy_from_leader(&self, registration: &topics::Partition) -> bool {
         self.has_other_leader(registration) && !registration.elr.contains(&self.node)

@@ -262,7 +262,7 @@ impl ReplicaManager {
                     continue;
                 }
             };
-            let Some((topic, _)) = known.filter(|_| !is_there) else {
+            let Some((topic, registration)) = known.filter(|_| !is_there) else {
                 warn!(partition = %topic_partition, "the future log of this partition is obsolete, deleting it");
                 self.delete_future_log(&topic_partition);
                 continue;
@@ -277,12 +277,14 @@ impl ReplicaManager {
                 resumable_moves.push((topic.id, topic_partition));
                 continue;
             }
-            let is_assigned = registered.is_some();
 
-            // The metadata names the new directory only after the copy has nearly caught up. The
-            // copy can still lack the last records, so it is used only if the original cannot come
-            // back.
-            if is_assigned && !self.dirs.has_offline() && !self.dirs.has_damaged(&topic_partition) {
+            // The metadata names the new directory only after the copy has nearly caught up. A
+            // replica that is known to have lost its log can use a copy of any length.
+            let is_usable = registered.is_some() || self.is_known_as_lost(registration);
+
+            // The copy can still lack the last records, so it is used only if the original cannot
+            // come back.
+            if is_usable && !self.dirs.has_offline() && !self.dirs.has_damaged(&topic_partition) {
                 warn!(partition = %topic_partition, "the original log is missing, using its future log instead");
                 if let Some(Err(fault)) = self.dirs.promote_orphaned_future(&topic_partition) {
                     self.take_dir_offline(&dir, fault);

@@ -3,10 +3,12 @@
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use super::moves_test::{TOPIC, TestNode, partition_dirs_in, paths};
+use super::lost_logs::tests::{image, open, reported};
+use super::moves_test::{ME, TOPIC, TestNode, partition_dirs_in, paths};
 use crate::fault::PartitionFault;
 use barnabas_base::DirectoryId;
 use barnabas_log::testkit::write_file;
+use barnabas_metadata::image::brokers::EMPTY;
 use barnabas_os::disk::Disk;
 use barnabas_os::sim_disk::{self, Failure, Lack};
 use barnabas_os::testkit::TempDir;
@@ -46,6 +48,24 @@ fn a_future_log_replaces_a_missing_original_only_if_the_metadata_names_its_direc
         assert_eq!(node.partition_dirs(), left);
         assert_eq!(node.end(), end);
         assert!(!node.partition().is_moving());
+    }
+}
+
+#[test]
+fn a_future_log_replaces_a_lost_original_unless_the_replica_could_win_a_clean_election() {
+    for (isr, elr, is_used) in [
+        (&[][..], &[][..], true),
+        (&[ME], &[], false),
+        (&[], &[ME], false),
+    ] {
+        let dir = TempDir::in_memory();
+        stop_during_move(dir.path());
+        let (manager, b) = open(&dir.path().join("b"));
+        manager.load_logs(&image(EMPTY, isr, elr), &|_| false);
+        let replica = manager.partition(TOPIC, 0);
+        let end = replica.map(|it| it.reader().log_end_offset());
+        assert_eq!(end, is_used.then_some(3), "{isr:?} {elr:?}");
+        assert_eq!(reported(&manager), is_used.then_some(b));
     }
 }
 
