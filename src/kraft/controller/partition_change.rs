@@ -256,6 +256,11 @@ impl PartitionChangeBuilder<'_> {
         {
             record.unclean_election_timestamp = self.state.wall_ms;
         }
+        if self.awaits_leader_since_loss() {
+            // Groups may have committed offsets of the lost records in the meantime. Those are
+            // corrected only if they are older than a mark.
+            record.unclean_election_timestamp = self.state.wall_ms;
+        }
         if elr.contains(&leader) || self.compared.is_some() {
             self.isr = vec![leader];
             elr.retain(|id| *id != leader);
@@ -277,6 +282,13 @@ impl PartitionChangeBuilder<'_> {
                 record.leader_recovery_state = LeaderRecovery::Recovering.code();
             }
         }
+    }
+
+    /// Whether a cancelled reassignment has lost records, and no replica has led since.
+    fn awaits_leader_since_loss(&self) -> bool {
+        let last_loss = self.partition.unclean_elections.last();
+        !self.partition.has_leader()
+            && last_loss.is_some_and(|it| it.leader_epoch == self.partition.leader_epoch)
     }
 
     /// The replica that would be elected if logs were not compared first.

@@ -241,7 +241,12 @@ impl ControllerState {
     /// Logs a change that is not replayed yet if it elects a replica that may lack committed records.
     /// The only replica of a partition is elected in this way after each crash, and is left out.
     pub(super) fn warn_of_unclean_election(&self, change: &PartitionChangeRecord) {
-        let leader = change.leader;
+        let is_marked = change.leader_recovery_state == LeaderRecovery::Recovering.code();
+        // A cancelled reassignment can choose a replica that is down, which leads once it is back.
+        let leader = match change.isr.as_deref() {
+            Some(&[chosen]) if is_marked => chosen,
+            _ => change.leader,
+        };
         let index = change.partition_id;
         let Some(topic) = self.image.topics.topic_by_id(change.topic_id) else {
             return;
@@ -249,7 +254,7 @@ impl ControllerState {
         let Some(before) = topic.partitions.get(&index) else {
             return;
         };
-        let is_unclean = change.leader_recovery_state == LeaderRecovery::Recovering.code()
+        let is_unclean = is_marked
             || (before.recovery == LeaderRecovery::Recovering
                 && !before.isr.contains(&leader)
                 && !before.elr.contains(&leader));

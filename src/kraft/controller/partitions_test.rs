@@ -263,6 +263,32 @@ fn a_cancellation_that_loses_records_counts_as_an_unclean_election() {
 }
 
 #[test]
+fn a_replica_that_is_down_at_the_cancellation_gets_a_mark_when_it_is_elected() {
+    let (mut cluster, [one, _, _]) = cluster_with_brokers([1, 2, 3]);
+    let mut topic = topic_on_brokers("t", [1]);
+    topic.configs = vec![config("unclean.leader.election.enable", "true")];
+    cluster.create_topic(topic).unwrap();
+    cluster.reassign("t", Some(node_ids([2, 3]))).unwrap();
+    cluster.alter_isr(one, "t", &[(1, -1), (2, -1)]).unwrap();
+    cluster.shut_down(one);
+    cluster.reassign("t", None).unwrap();
+    assert!(!cluster.partition("t", 0).has_leader());
+
+    let one = cluster.start_broker(1, one.epoch);
+    let elected = cluster.partition("t", 0);
+    assert_eq!(elected.leader, one.id);
+    let mark = elected.unclean_elections.last().unwrap();
+    assert_eq!(mark.leader_epoch, elected.leader_epoch);
+
+    // A later restart loses nothing more.
+    cluster.shut_down(one);
+    cluster.start_broker(1, one.epoch);
+    let marks = &cluster.partition("t", 0).unclean_elections;
+    assert_eq!(*marks, elected.unclean_elections);
+    cluster.check_reload();
+}
+
+#[test]
 fn a_cancellation_prefers_an_eligible_leader_replica_to_the_first_replica() {
     let (mut cluster, [one, two, _, _]) = cluster_with_brokers([1, 2, 3, 4]);
     let mut topic = topic_on_brokers("t", [1, 2]);
