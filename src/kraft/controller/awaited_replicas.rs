@@ -5,11 +5,12 @@
 //! The partition would stay offline after all its replicas had returned.
 //!
 //! The ELR is cleared because a leader may now commit records that its members lack. A partition
-//! without a leader commits nothing, so its ELR stays valid until the next election. That election
-//! clears the ELR if the new leader can commit records alone (see `partition_change`).
+//! without a leader commits nothing, so its ELR stays valid until the next election.
 
 use std::collections::BTreeSet;
 
+use barnabas_base::NodeId;
+use barnabas_metadata::image::MetadataImage;
 use barnabas_metadata::image::topics::Partition;
 use barnabas_metadata::record::{PartitionChangeRecord, Record};
 
@@ -34,10 +35,12 @@ impl ControllerState {
         }
         let mut topics = self.image.topics.sorted();
         topics.retain(|it| cleared.contains("") || cleared.contains(&*it.name));
+        let with_new_options = self.image_with_options_of(records);
         for topic in topics {
+            let min_isr = self.effective_min_isr_in(&with_new_options, topic);
             for (index, partition) in topic.partitions.iter().filter(|(_, it)| !it.has_leader()) {
                 let change = match place {
-                    AwaitedIn::Elr => restore_elr(partition),
+                    AwaitedIn::Elr => restore_elr(partition, min_isr),
                     AwaitedIn::Isr => refill_isr(partition),
                 };
                 records.extend(change.map(|change| {
@@ -50,6 +53,16 @@ impl ControllerState {
             }
         }
     }
+
+    /// The metadata with the options that `records` will set.
+    fn image_with_options_of(&self, records: &[Record]) -> MetadataImage {
+        let mut image = self.image.clone();
+        for record in records.iter().filter(|it| matches!(it, Record::Config(_))) {
+            let replayed = image.replay(record);
+            replayed.expect("the controller has validated its own change of an option");
+        }
+        image
+    }
 }
 
 /// The topic name in a ClearElrRecord. An empty one means all topics.
@@ -61,10 +74,17 @@ fn cleared_topic(record: &Record) -> Option<&str> {
 }
 
 /// The change that writes both cleared fields again, unless they were empty.
-fn restore_elr(partition: &Partition) -> Option<PartitionChangeRecord> {
-    let is_cleared = !partition.elr.is_empty() || !partition.last_known_elr.is_empty();
+fn restore_elr(partition: &Partition, min_isr: usize) -> Option<PartitionChangeRecord> {
+    let mut elr = partition.elr.clone();
+    if min_isr <= 1 {
+        // The next leader commits records alone. A controller of Kafka or of Barnabas 0.6 may be
+        // the one that elects it, and would leave the other members eligible without those records.
+        let best = best_awaited_replica(partition);
+        elr.retain(|id| Some(*id) == best);
+    }
+    let is_cleared = !elr.is_empty() || !partition.last_known_elr.is_empty();
     is_cleared.then(|| PartitionChangeRecord {
-        eligible_leader_replicas: Some(partition.elr.clone()),
+        eligible_leader_replicas: Some(elr),
         last_known_elr: Some(partition.last_known_elr.clone()),
         ..Default::default()
     })
@@ -72,18 +92,21 @@ fn restore_elr(partition: &Partition) -> Option<PartitionChangeRecord> {
 
 /// The change that gives an empty ISR the best of the awaited replicas.
 fn refill_isr(partition: &Partition) -> Option<PartitionChangeRecord> {
-    // A controller of Kafka leaves a replica in the ELR after a reassignment has removed it.
-    let mut elr = partition.elr.clone();
-    elr.retain(|id| partition.replicas.contains(id));
-    // The last leader is no longer eligible if it has crashed. It then counts only if no other
-    // replica is.
-    let last_leader = partition.last_known_elr.first();
-    let last_leader = last_leader.filter(|id| elr.is_empty() || elr.contains(id));
-    let member = last_leader.or_else(|| elr.first())?;
+    let member = best_awaited_replica(partition)?;
     partition.isr.is_empty().then(|| PartitionChangeRecord {
-        isr: Some(vec![*member]),
+        isr: Some(vec![member]),
         ..Default::default()
     })
+}
+
+/// The last leader, or another eligible replica if a crash has made the last leader ineligible.
+fn best_awaited_replica(partition: &Partition) -> Option<NodeId> {
+    // Both fields can still name a replica that a reassignment has removed.
+    let is_replica = |id: &&NodeId| partition.replicas.contains(id);
+    let first_eligible = partition.elr.iter().find(is_replica);
+    let last_leader = partition.last_known_elr.first().filter(is_replica);
+    let is_best = |id: &&NodeId| first_eligible.is_none() || partition.elr.contains(id);
+    last_leader.filter(is_best).or(first_eligible).copied()
 }
 
 #[cfg(test)]
@@ -102,5 +125,10 @@ mod tests {
             ..Partition::clone(&cluster.partition("t", 0))
         };
         assert_eq!(refill_isr(&partition).unwrap().isr, Some(vec![two.id]));
+        let partition = Partition {
+            last_known_elr: node_ids([3]),
+            ..partition
+        };
+        assert_eq!(refill_isr(&partition), None);
     }
 }

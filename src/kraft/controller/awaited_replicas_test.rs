@@ -75,20 +75,29 @@ fn the_election_of_a_crashed_last_leader_is_still_unclean() {
     cluster.check_reload();
 }
 
+/// Other controllers would elect one of several, and keep the rest although it commits alone.
 #[test]
-fn no_other_replica_stays_eligible_once_a_leader_can_commit_alone() {
-    let (mut cluster, [_, two, three]) = stopped_cluster();
-    set_min_isr(&mut cluster, Resource::topic("t"), "1");
-    let two = cluster.start_broker(2, two.epoch);
-    assert_eq!(cluster.partition("t", 0).leader, two.id);
-    cluster.shut_down(two);
+fn only_the_last_leader_stays_eligible_if_a_leader_can_commit_alone() {
+    for resource in [Resource::topic("t"), Resource::all_brokers()] {
+        let (mut cluster, [_, two, three]) = stopped_cluster();
+        set_min_isr(&mut cluster, resource, "1");
+        assert_eq!(cluster.partition("t", 0).elr, [three.id]);
+        cluster.start_broker(2, two.epoch);
+        assert!(!cluster.partition("t", 0).has_leader());
+        cluster.start_broker(3, three.epoch);
+        let partition = cluster.partition("t", 0);
+        assert_eq!(partition.leader, three.id);
+        assert!(partition.unclean_elections.is_empty());
+        cluster.check_reload();
+    }
+}
 
-    // Broker 3 lacks the records that broker 2 has committed meanwhile.
-    cluster.start_broker(3, three.epoch);
-    assert!(!cluster.partition("t", 0).has_leader());
-    cluster.start_broker(2, two.epoch);
-    assert_eq!(cluster.partition("t", 0).leader, two.id);
-    cluster.check_reload();
+#[test]
+fn another_replica_stays_eligible_in_place_of_a_last_leader_that_has_crashed() {
+    let (mut cluster, [_, two, _]) = stopped_cluster();
+    cluster.send(cluster.registration(3, -1)).unwrap();
+    set_min_isr(&mut cluster, Resource::topic("t"), "1");
+    assert_eq!(cluster.partition("t", 0).elr, [two.id]);
 }
 
 #[test]

@@ -182,7 +182,12 @@ impl ControllerState {
     /// The `min.insync.replicas` of a topic, limited to its replication factor
     /// (ReplicationControlManager.getTopicEffectiveMinIsr).
     pub(super) fn effective_min_isr(&self, topic: &Topic) -> usize {
-        let value = self.topic_option(&topic.name, MIN_INSYNC_REPLICAS);
+        self.effective_min_isr_in(&self.image, topic)
+    }
+
+    /// The same with the options of another image.
+    pub(super) fn effective_min_isr_in(&self, image: &MetadataImage, topic: &Topic) -> usize {
+        let value = image.topic_option(&topic.name, self.settings.node_id, MIN_INSYNC_REPLICAS);
         let min_isr = value.and_then(|value| value.trim().parse().ok());
         let min_isr = min_isr.unwrap_or(self.settings.min_insync_replicas);
         let first = topic.partitions.values().next();
