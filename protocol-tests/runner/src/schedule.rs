@@ -7,6 +7,8 @@ use super::tiers::{Job, Tier};
 /// The tests of the first two tiers wait for about two thirds of their time, for example until a
 /// session expires.
 const TESTS_PER_CORE: usize = 3;
+/// Those of the release tier start more programs, and wait for about half of their time.
+const RELEASE_TESTS_PER_CORE: usize = 2;
 
 /// Tests that run beside each other. A phase begins when the one before it has ended.
 pub(crate) struct Phase<'a> {
@@ -21,13 +23,13 @@ pub(crate) fn phases(jobs: &[Job], cores: usize, has_kafka: bool) -> [Phase<'_>;
     let mut jobs = Vec::from_iter(jobs);
     jobs.sort_by_key(|job| checksum(job.name.as_bytes()));
     let (alone, jobs): (Vec<_>, Vec<_>) = jobs.into_iter().partition(|job| job.is_alone);
-    let needs_a_core = |job: &&Job| has_kafka || job.tier == Tier::Release;
-    let (heavy, light) = jobs.into_iter().partition(needs_a_core);
+    let (heavy, light) = jobs.into_iter().partition(|job| job.tier == Tier::Release);
+    let at_once = |per_core| if has_kafka { cores } else { cores * per_core };
     let phase = |jobs, at_once| Phase { jobs, at_once };
     [
         phase(alone, 1),
-        phase(heavy, cores),
-        phase(light, cores * TESTS_PER_CORE),
+        phase(heavy, at_once(RELEASE_TESTS_PER_CORE)),
+        phase(light, at_once(TESTS_PER_CORE)),
     ]
 }
 
@@ -51,10 +53,11 @@ mod tests {
     }
 
     #[test]
-    fn tests_share_a_core_except_in_the_release_tier_and_with_kafka() {
+    fn tests_share_a_core_except_with_kafka() {
         assert_eq!(planned(&["second::a"], false), ["6 of second::a"]);
         assert_eq!(planned(&["second::a"], true), ["2 of second::a"]);
-        assert_eq!(planned(&["release::a"], false), ["2 of release::a"]);
+        assert_eq!(planned(&["release::a"], false), ["4 of release::a"]);
+        assert_eq!(planned(&["release::a"], true), ["2 of release::a"]);
     }
 
     #[test]
