@@ -210,7 +210,7 @@ mod release {
             matches!(
                 first_row(output, "PARTITIONS")[..],
                 [2.0, _, 630.0..770.0, 320.0..410.0, _]
-            ) && output.contains("never orders-2\n")
+            ) && output.contains("never orders-2 0 24 h\n")
         });
         for text in ["3 of 3 brokers", "All replicas are in sync.", "## hot\n"] {
             assert!(top.contains(text), "{text}\n{top}");
