@@ -202,8 +202,9 @@ fn store_certificate(cluster: &Kubernetes, directory: &str) {
 fn prepare_next_authority(cluster: &Kubernetes) {
     let directory = cluster.shell.home().join("next");
     fs::create_dir(&directory).unwrap();
+    let authority = "basicConstraints=critical,CA:TRUE\nkeyUsage=keyCertSign";
     for (name, issuer, extensions) in [
-        ("ca", None, "basicConstraints=critical,CA:TRUE"),
+        ("ca", None, authority),
         ("tls", Some("ca"), &certified_names()),
     ] {
         let certificate = NewCertificate {
