@@ -17,6 +17,7 @@ use barnabas_base::{TopicId, TopicPartition};
 use barnabas_log::dirs::log_dir::{LogDir, PartitionDir};
 use barnabas_log::dirs::{LoadOptions, LogHandle};
 use barnabas_log::fault::Fault;
+use barnabas_log::read::LogReader;
 use barnabas_log::recovery::RecoveryProgress;
 use barnabas_metadata::image::MetadataImage;
 use barnabas_metadata::image::topics::{self, Topic};
@@ -199,12 +200,12 @@ impl ReplicaManager {
             other = %other.dir.path().display(),
             "the partition has logs in two directories"
         );
-        let is_done = Some(used.dir.id()) == registered;
+        let is_done = Some(used.dir.id()) == registered && contains(&used.reader, &other.reader);
         self.dirs.replace_log(&topic_partition, used);
         let mut log = other.log.lock();
 
-        // The other log is deleted only if the metadata agrees with the choice, or if its topic is
-        // gone. Otherwise it may have records that the chosen one lacks, so it is kept as a stray.
+        // The other log is deleted only if its topic is gone, or if the metadata agrees with the
+        // choice and the chosen log has all its records. Otherwise it is kept as a stray.
         let deleted = if is_done || is_deleted(other.topic_id) {
             other.dir.delete(&mut log).map(Some)
         } else {
@@ -262,6 +263,13 @@ impl ReplicaManager {
                     continue;
                 }
             };
+            if known.is_some()
+                && let Some(log) = &original
+                && has_begun_anew(&log.reader, &copy.reader)
+            {
+                self.set_aside_future_log(&topic_partition, &copy);
+                continue;
+            }
             let Some((topic, registration)) = known.filter(|_| !is_there) else {
                 warn!(partition = %topic_partition, "the future log of this partition is obsolete, deleting it");
                 self.delete_future_log(&topic_partition);
@@ -285,7 +293,7 @@ impl ReplicaManager {
             // The copy can still lack the last records, so it is used only if the original cannot
             // come back.
             if is_usable && !self.dirs.has_offline() && !self.dirs.has_damaged(&topic_partition) {
-                warn!(partition = %topic_partition, "the original log is missing, using its future log instead");
+                warn!(partition = %topic_partition, data_at_risk = true, "the original log is missing, using its future log instead");
                 if let Some(Err(fault)) = self.dirs.promote_orphaned_future(&topic_partition) {
                     self.take_dir_offline(&dir, fault);
                 }
@@ -335,6 +343,14 @@ impl ReplicaManager {
         })
     }
 
+    fn set_aside_future_log(&self, partition: &TopicPartition, copy: &LogHandle) {
+        warn!(%partition, data_at_risk = true, "the future log of this partition has records that its present log lacks, it is set aside as stray");
+        self.dirs.forget_future(partition);
+        if let Err(fault) = copy.dir.mark_stray(&mut copy.log.lock()) {
+            error!(%partition, %fault, "cannot set a stray log aside");
+        }
+    }
+
     fn delete_future_log(&self, topic_partition: &TopicPartition) {
         match self.dirs.delete_future(topic_partition) {
             Some((_, Ok(deleted))) => self.delete_dir_later(deleted),
@@ -342,6 +358,22 @@ impl ReplicaManager {
             None => {}
         }
     }
+}
+
+/// Whether `log` has, or has let expire, every record of `other`. Logs that have the same leader
+/// epoch at an offset are equal up to it, so the last record decides.
+fn contains(log: &LogReader, other: &LogReader) -> bool {
+    let last = other.log_end_offset() - 1;
+    let is_shared = last < log.log_end_offset() && log.epoch_at(last) == other.epoch_at(last);
+    other.size() == 0 || last < log.log_start_offset() || is_shared
+}
+
+/// Whether `log` lacks even the first record of `copy`. That happens when an empty log is elected
+/// in place of a lost one, of which the copy may then be all that is left.
+fn has_begun_anew(log: &LogReader, copy: &LogReader) -> bool {
+    let first = copy.local_start().0;
+    let is_reused = log.epoch_at(first) > copy.epoch_at(first);
+    copy.size() > 0 && (log.log_end_offset() <= first || is_reused)
 }
 
 fn find_registration<'a>(

@@ -183,6 +183,24 @@ fn a_refused_move_does_not_begin_at_the_next_start() {
 }
 
 #[test]
+fn the_copy_of_a_lost_log_is_set_aside_once_an_empty_log_has_taken_its_place() {
+    for (registered, log) in [(0, "a/t-0"), (1, "b/t-0")] {
+        for records in [0, 4] {
+            let dir = TempDir::in_memory();
+            let ids = stop_during_move(dir.path());
+            Disk.remove_dir_all(&dir.path().join("a/t-0")).unwrap();
+            let other = dir.path().join("other");
+            write_log(other.clone(), (1, records));
+            Disk.rename(&other.join("t-0"), &dir.path().join(log))
+                .unwrap();
+            let node = TestNode::start(dir.path(), Some(ids[registered]), 2);
+            assert_eq!(node.partition_dirs(), [log, "b/t-0 stray"], "{records}");
+            assert!(!node.partition().is_moving());
+        }
+    }
+}
+
+#[test]
 fn a_future_log_beside_its_original_is_deleted() {
     let dir = TempDir::in_memory();
     let [_, b] = stop_during_move(dir.path());
@@ -216,19 +234,24 @@ fn an_unassigned_log_is_deleted_only_if_its_topic_is_known_to_be_deleted() {
 /// Leaves a log of `t-0` in a log directory, and returns the id of that directory.
 fn write_log(log_dir: PathBuf, (epoch, records): (i32, usize)) -> DirectoryId {
     let node = TestNode::start_on(&[log_dir], None, epoch);
-    node.append(records);
+    if records > 0 {
+        node.append(records);
+    }
     node.manager.close_logs(7);
     node.id(0)
 }
 
 #[test]
-fn of_two_logs_the_newer_is_used_and_the_other_is_kept_if_the_metadata_names_it() {
+fn of_two_logs_the_newer_is_used_and_the_other_is_kept_unless_it_is_a_leftover() {
     // The leader epoch and the number of records in `a` and in `b`, and the registered directory.
     for (in_a, in_b, registered, left) in [
         ((0, 5), (0, 3), 0, ["a/t-0", "b/t-0 delete"]),
         ((0, 5), (0, 3), 1, ["a/t-0", "b/t-0 stray"]),
         ((0, 3), (0, 5), 0, ["a/t-0 stray", "b/t-0"]),
         ((0, 5), (1, 3), 0, ["a/t-0 stray", "b/t-0"]),
+        ((0, 5), (1, 3), 1, ["a/t-0 stray", "b/t-0"]),
+        ((0, 3), (1, 5), 1, ["a/t-0 stray", "b/t-0"]),
+        ((0, 0), (1, 5), 1, ["a/t-0 delete", "b/t-0"]),
         ((1, 3), (0, 5), 1, ["a/t-0", "b/t-0 stray"]),
         ((0, 3), (0, 3), 0, ["a/t-0", "b/t-0 delete"]),
         ((0, 3), (0, 3), 1, ["a/t-0 delete", "b/t-0"]),
