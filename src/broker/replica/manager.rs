@@ -25,8 +25,8 @@ use super::traffic::{DepartedTraffic, TrafficCounts};
 use barnabas_base::{FastMap, LeaderEpoch, NodeId, TopicId, TopicPartition};
 use barnabas_config::options::Options;
 use barnabas_log::config::LogConfig;
-use barnabas_log::dirs::LogDirs;
 use barnabas_log::dirs::log_dir::{DeletedDir, LogDir};
+use barnabas_log::dirs::{LogDirs, LogHandle};
 use barnabas_log::recovery::RecoveryProgress;
 use barnabas_metadata::image::MetadataImage;
 use barnabas_metadata::own_topics::Owner;
@@ -70,6 +70,8 @@ pub struct ReplicaManager {
     /// Replicas for which the startup has found a future log in the directory that the metadata
     /// names.
     pub(super) registered_moves: Mutex<HashSet<(TopicId, i32)>>,
+    /// Future logs whose original is gone, until the replica has a partition.
+    pub(super) orphaned_copies: Mutex<HashMap<(TopicId, i32), LogHandle>>,
     /// Partitions whose log is missing, damaged or in an offline directory.
     pub(super) offline_partitions: RwLock<HashSet<(TopicId, i32)>>,
     /// Whether the startup has loaded all existing logs.
@@ -114,6 +116,7 @@ impl ReplicaManager {
             withdrawn_creations: Mutex::default(),
             lost_logs: Mutex::default(),
             registered_moves: Mutex::default(),
+            orphaned_copies: Mutex::default(),
             offline_partitions: RwLock::default(),
             is_loaded: AtomicBool::new(false),
             has_crashed: AtomicBool::new(false),

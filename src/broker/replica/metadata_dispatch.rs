@@ -185,8 +185,9 @@ impl ReplicaManager {
         update.map(|it| it.removed.insert(key, removal)).is_some() || was_offline
     }
 
-    /// Queues a new or changed partition. A new one goes to the directory that was requested or
-    /// that the metadata names, or else to the one with the fewest logs.
+    /// Queues a new or changed partition. A new one goes to the directory that has its orphaned
+    /// copy, that was requested or that the metadata names, or else to the one with the fewest
+    /// logs.
     fn queue_change(
         &self,
         pending: &mut PendingUpdates,
@@ -201,8 +202,9 @@ impl ReplicaManager {
         }
         let name = TopicPartition::new(topic.name.clone(), index);
         let wanted = self
-            .moves
-            .preferred_dir(&name)
+            .copy_to_adopt(key, registration)
+            .map(|copy| copy.dir.id())
+            .or_else(|| self.moves.preferred_dir(&name))
             .or_else(|| assigned_dir(registration, self.node));
         let planned = |dir: &LogDir| pending.queues.get(&dir.id()).map_or(0, |it| it.new_logs);
         let emptiest = || self.dirs.emptiest_first(&planned).into_iter().next();

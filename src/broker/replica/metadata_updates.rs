@@ -257,15 +257,20 @@ impl ReplicaManager {
                 self.dirs.create(new, dir)
             }
         };
-        let log = match create(target_dir.or(default_dir)) {
+        let adopted = match self.copy_to_adopt(key, registration) {
+            Some(copy) => self.adopt_copy(&topic_partition, &copy, &topic_config.log),
+            None => Ok(()),
+        };
+        let log = adopted.and_then(|()| match create(target_dir.or(default_dir)) {
             // Another log directory may have space.
             Err(CreateLogError::Blocked(fault)) if fault.is_disk_full() && target_dir.is_none() => {
                 create(None)
             }
             log => log,
-        };
+        });
         match log {
             Ok(log) => {
+                let is_adopted = self.forget_orphaned_copy(key, &log);
                 let partition = Arc::new(Partition::new(
                     topic.id,
                     self.node,
@@ -274,6 +279,7 @@ impl ReplicaManager {
                     self.background.clone(),
                 ));
                 partition.set_eligible_copy(is_eligible_copy);
+                partition.set_adopted(is_adopted);
                 self.partitions.write().insert(key, partition.clone());
 
                 // The creation may have hung on its disk until another replica took over. The
@@ -358,6 +364,7 @@ impl ReplicaManager {
     pub(super) fn forget_missing_log(&self, key: PartitionKey) -> bool {
         self.failed_creations.lock().remove(&key);
         self.registered_moves.lock().remove(&key);
+        self.orphaned_copies.lock().remove(&key);
         self.offline_partitions.write().remove(&key)
     }
 

@@ -14,7 +14,7 @@ use std::sync::Arc;
 
 use super::log_dir::{DeletedDir, LogDir, NewLog, PartitionDir};
 use super::log_map::LogHandle;
-use super::manager::{LogDirs, entries};
+use super::manager::{CreateLogError, LogDirs, entries};
 use crate::config::LogConfig;
 use crate::fault::Fault;
 use crate::log::Log;
@@ -75,17 +75,16 @@ impl LogDirs {
         self.futures.write().remove(partition);
     }
 
-    /// Uses a future log as the partition's log because the original no longer exists.
-    pub fn promote_orphaned_future(
+    /// Uses a forgotten future log as the log of a partition that has none.
+    pub fn adopt_future(
         &self,
         partition: &TopicPartition,
-    ) -> Option<Result<LogHandle, Fault>> {
-        let handle = self.futures.write().remove(partition)?;
-        if let Err(fault) = handle.dir.promote_future_log(&mut handle.log.lock()) {
-            return Some(Err(fault));
-        }
-        self.logs.write().insert(partition.clone(), handle.clone());
-        Some(Ok(handle))
+        copy: &LogHandle,
+    ) -> Result<(), CreateLogError> {
+        let promoted = copy.dir.promote_future_log(&mut copy.log.lock());
+        promoted.map_err(|fault| self.creation_error(&copy.dir, fault))?;
+        self.logs.write().insert(partition.clone(), copy.clone());
+        Ok(())
     }
 
     /// Replaces a log by its future log, which must have the same end offset. `log` is the locked

@@ -92,11 +92,10 @@ fn a_future_log_takes_the_place_of_a_lost_original() {
     Disk.remove_dir_all(&root.path().join("old/t-0")).unwrap();
 
     let (dirs, mut loaded) = start(&root);
-    assert!(dirs.promote_orphaned_future(&name).is_none());
     let (found, new) = loaded.futures.remove(0);
-    dirs.open_future(&found, &new, Arc::default(), NOW).unwrap();
-    dirs.promote_orphaned_future(&name).unwrap().unwrap();
-    assert!(dirs.future_log(&name).is_none());
+    let copy = dirs.open_future(&found, &new, Arc::default(), NOW).unwrap();
+    dirs.forget_future(&name);
+    dirs.adopt_future(&name, &copy).unwrap();
     assert_eq!(read_batches(&dirs.log(&name).unwrap().reader), batches);
     assert!(dirs.close(7).is_empty());
 

@@ -208,17 +208,10 @@ impl LogDirs {
         wanted: Option<DirectoryId>,
         create: fn(&LogDir, NewLog<'_>) -> Result<Log, Fault>,
     ) -> Result<LogHandle, CreateLogError> {
-        let not_made = |dir, fault: Fault| {
-            if fault.keeps_directory_online() {
-                CreateLogError::Blocked(fault)
-            } else {
-                CreateLogError::DirFailed(self.take_dir_offline(dir, fault))
-            }
-        };
         if let Some(known) = self.log(new.partition) {
             let dir = Arc::clone(&known.dir);
             let identified = self.restore_topic_id(new.partition, known, new.topic_id);
-            return identified.map_err(|fault| not_made(&dir, fault));
+            return identified.map_err(|fault| self.creation_error(&dir, fault));
         }
         let dirs = match wanted.and_then(|id| self.dir(id)) {
             Some(dir) => vec![dir],
@@ -232,10 +225,19 @@ impl LogDirs {
                 Err(fault) if fault.is_disk_full() => {
                     result.or(Err(CreateLogError::Blocked(fault)))
                 }
-                Err(fault) => return Err(not_made(&dir, fault)),
+                Err(fault) => return Err(self.creation_error(&dir, fault)),
             };
         }
         result
+    }
+
+    /// Takes the directory offline, unless the fault of a new log is a temporary one.
+    pub(super) fn creation_error(&self, dir: &Arc<LogDir>, fault: Fault) -> CreateLogError {
+        if fault.keeps_directory_online() {
+            CreateLogError::Blocked(fault)
+        } else {
+            CreateLogError::DirFailed(self.take_dir_offline(dir, fault))
+        }
     }
 
     /// Restores the topic id of an empty log, which a crash may have lost.

@@ -20,7 +20,7 @@ use barnabas_metadata::version::METADATA_VERSION;
 use barnabas_os::disk::{Disk, OpenMode};
 use barnabas_os::testkit::TempDir;
 
-const OTHER: NodeId = NodeId(2);
+pub(crate) const OTHER: NodeId = NodeId(2);
 
 /// The metadata of `t-0`, whose replica on this node is in `directory`.
 pub(crate) fn image(directory: DirectoryId, isr: &[NodeId], elr: &[NodeId]) -> Arc<MetadataImage> {
@@ -63,7 +63,7 @@ pub(crate) fn open(root: &Path) -> (ReplicaManager, DirectoryId) {
     )
 }
 
-fn apply(manager: &ReplicaManager, image: &Arc<MetadataImage>) {
+pub(crate) fn apply(manager: &ReplicaManager, image: &Arc<MetadataImage>) {
     let mut changes = Changes::default();
     changes.partitions.entry(TOPIC).or_default().insert(0);
     manager.apply_metadata_changes(image, &changes);

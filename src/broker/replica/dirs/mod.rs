@@ -4,6 +4,7 @@
 //! - `recovery_progress`: logs the progress of a recovery.
 //! - `assignments`: reports the log directory of each replica to the controller.
 //! - `moves`: moves replicas between log directories.
+//! - `orphaned_copies`: uses the copy of a move whose original is gone.
 //! - `cordoning`: directories that get no new replicas.
 //! - `failures`: takes failed log directories offline.
 //! - `hanging`: takes replicas on a hanging disk out of service until it responds.
@@ -18,6 +19,7 @@ mod hanging;
 mod log_starts;
 mod lost_logs;
 mod moves;
+mod orphaned_copies;
 mod recovery_progress;
 mod startup;
 mod syncing;
@@ -31,6 +33,6 @@ mod invariants_test;
 #[cfg(test)]
 pub(super) mod moves_test;
 #[cfg(test)]
-mod startup_test;
+pub(super) mod startup_test;
 #[cfg(test)]
 mod syncing_test;

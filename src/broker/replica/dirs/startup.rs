@@ -15,7 +15,7 @@ use crate::partition::config;
 use barnabas_base::logging::{error, info, warn};
 use barnabas_base::{TopicId, TopicPartition};
 use barnabas_log::dirs::log_dir::{LogDir, PartitionDir};
-use barnabas_log::dirs::{LoadOptions, LogHandle};
+use barnabas_log::dirs::{CreateLogError, LoadOptions, LogHandle};
 use barnabas_log::fault::Fault;
 use barnabas_log::read::LogReader;
 use barnabas_log::recovery::RecoveryProgress;
@@ -247,7 +247,7 @@ impl ReplicaManager {
                 config::partition_config(&self.options.current(), image, &topic_partition.topic);
             let dirs = &self.dirs;
             let now_ms = clock::wall_ms();
-            let copy = match dirs.open_future(&partition_dir, &dir, config.log, now_ms) {
+            let copy = match dirs.open_future(&partition_dir, &dir, config.log.clone(), now_ms) {
                 Ok(copy) => copy,
                 Err(fault @ Fault::Disk { .. }) if !fault.is_disk_full() || original.is_none() => {
                     self.take_dir_offline(&dir, fault);
@@ -286,20 +286,21 @@ impl ReplicaManager {
                 continue;
             }
 
+            self.dirs.forget_future(&topic_partition);
+            // The copy can lack records, so it is used only if the original cannot come back.
+            if self.dirs.has_offline() || self.dirs.has_damaged(&topic_partition) {
+                continue;
+            }
+            let key = (topic.id, topic_partition.partition);
+            self.orphaned_copies.lock().insert(key, copy.clone());
+
             // The metadata names the new directory only after the copy has nearly caught up. A
             // replica that is known to have lost its log can use a copy of any length.
-            let is_usable = registered.is_some() || self.is_known_as_lost(registration);
-
-            // The copy can still lack the last records, so it is used only if the original cannot
-            // come back.
-            if is_usable && !self.dirs.has_offline() && !self.dirs.has_damaged(&topic_partition) {
-                warn!(partition = %topic_partition, data_at_risk = true, "the original log is missing, using its future log instead");
-                if let Some(Err(fault)) = self.dirs.promote_orphaned_future(&topic_partition) {
-                    self.take_dir_offline(&dir, fault);
+            if registered.is_some() || self.is_known_as_lost(registration) {
+                let adopted = self.adopt_copy(&topic_partition, &copy, &config.log);
+                if let Err(CreateLogError::DirFailed(failed)) = adopted {
+                    self.handle_failed_dirs(vec![failed]);
                 }
-            } else {
-                // The original log may be in an offline directory that comes back later.
-                self.dirs.forget_future(&topic_partition);
             }
         }
         resumable_moves

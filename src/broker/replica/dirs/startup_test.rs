@@ -3,9 +3,10 @@
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use super::lost_logs::tests::{image, open, reported};
+use super::lost_logs::tests::{OTHER, apply, image, open, reported};
 use super::moves_test::{ME, TOPIC, TestNode, partition_dirs_in, paths};
 use crate::fault::PartitionFault;
+use crate::manager::ReplicaManager;
 use barnabas_base::DirectoryId;
 use barnabas_log::testkit::write_file;
 use barnabas_metadata::image::brokers::EMPTY;
@@ -17,7 +18,7 @@ const SEGMENT: &str = "00000000000000000000.log";
 
 /// Stops a node during a move from `a` to `b`, whose copy has three of five records. Returns the
 /// ids of both directories.
-fn stop_during_move(root: &Path) -> [DirectoryId; 2] {
+pub(crate) fn stop_during_move(root: &Path) -> [DirectoryId; 2] {
     let node = TestNode::start(root, None, 0);
     node.append(3);
     node.request_move(&node.path(1)).unwrap();
@@ -39,14 +40,14 @@ fn is_offline(node: &TestNode) -> bool {
 }
 
 #[test]
-fn a_future_log_replaces_a_missing_original_only_if_the_metadata_names_its_directory() {
-    for (registered, end, left) in [(0, 0, &["a/t-0", "b/t-0 future"][..]), (1, 3, &["b/t-0"])] {
+fn the_only_replica_continues_with_its_future_log_if_the_original_is_missing() {
+    for registered in [0, 1] {
         let dir = TempDir::in_memory();
         let ids = stop_during_move(dir.path());
         Disk.remove_dir_all(&dir.path().join("a/t-0")).unwrap();
         let node = TestNode::start(dir.path(), Some(ids[registered]), 1);
-        assert_eq!(node.partition_dirs(), left);
-        assert_eq!(node.end(), end);
+        assert_eq!(node.partition_dirs(), ["b/t-0"]);
+        assert_eq!(node.end(), 3);
         assert!(!node.partition().is_moving());
     }
 }
@@ -67,6 +68,52 @@ fn a_future_log_replaces_a_lost_original_unless_the_replica_could_win_a_clean_el
         assert_eq!(end, is_used.then_some(3), "{isr:?} {elr:?}");
         assert_eq!(reported(&manager), is_used.then_some(b));
     }
+}
+
+/// Starts a node whose disk `a` was replaced during a move, until the metadata records the loss.
+fn start_without_source(root: &Path) -> (ReplicaManager, DirectoryId) {
+    let [a, _] = stop_during_move(root);
+    let (manager, b) = open(&root.join("b"));
+    manager.load_logs(&image(a, &[], &[ME]), &|_| false);
+    assert_eq!(reported(&manager), Some(EMPTY));
+    apply(&manager, &image(EMPTY, &[], &[]));
+    assert!(manager.partition(TOPIC, 0).is_none());
+    assert_eq!(partition_dirs_in(&root.join("b")), ["b/t-0 future"]);
+    (manager, b)
+}
+
+#[test]
+fn a_replica_that_has_lost_its_log_leads_with_its_future_log_and_not_with_an_empty_one() {
+    let dir = TempDir::in_memory();
+    let (manager, b) = start_without_source(dir.path());
+    apply(&manager, &image(b, &[ME], &[]));
+    let replica = manager.partition(TOPIC, 0).unwrap();
+    assert_eq!(replica.reader().log_end_offset(), 3);
+    assert_eq!(partition_dirs_in(&dir.path().join("b")), ["b/t-0"]);
+}
+
+#[test]
+fn a_replica_that_has_lost_its_log_follows_with_a_new_one() {
+    let dir = TempDir::in_memory();
+    let (manager, _) = start_without_source(dir.path());
+    apply(&manager, &image(EMPTY, &[OTHER], &[]));
+    let replica = manager.partition(TOPIC, 0).unwrap();
+    assert_eq!(replica.reader().log_end_offset(), 0);
+}
+
+#[test]
+fn a_future_log_is_still_used_after_a_lack_of_descriptors() {
+    let dir = TempDir::in_memory();
+    let (manager, b) = start_without_source(dir.path());
+    sim_disk::start_recording_in(dir.path()).unwrap();
+    sim_disk::set_lack(Some(Lack::Descriptors { opens_left: 0 }));
+    apply(&manager, &image(b, &[ME], &[]));
+    sim_disk::stop_recording();
+    assert!(manager.partition(TOPIC, 0).is_none());
+
+    apply(&manager, &image(b, &[ME], &[]));
+    let replica = manager.partition(TOPIC, 0).unwrap();
+    assert_eq!(replica.reader().log_end_offset(), 3);
 }
 
 #[test]
