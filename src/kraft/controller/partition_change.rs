@@ -437,6 +437,12 @@ impl PartitionChangeBuilder<'_> {
             } else {
                 vec![led]
             };
+            // A cancelled reassignment can remove the last leader. It leaves another replica in the
+            // ISR, which must still be elected after a crash.
+            if last.iter().any(|id| !self.replicas.contains(id)) {
+                let mut in_sync = self.isr.iter().chain(&self.partition.isr).copied();
+                last = Vec::from_iter(in_sync.find(|id| self.replicas.contains(id)));
+            }
             // If the last leader has lost its disk, store the next best replica. Otherwise the last
             // leader would be elected with an empty log, instead of waiting for the others.
             let lost = self.transition.broker_with_lost_replica;

@@ -1,7 +1,9 @@
 //! Tests of ISR changes, leader elections and reassignments.
 
 use barnabas_base::{LeaderEpoch, NodeId, PartitionEpoch};
+use barnabas_metadata::image::configs::Resource;
 use barnabas_metadata::image::topics::LeaderRecovery;
+use barnabas_metadata::record::PartitionChangeRecord;
 use barnabas_metadata::version::MetadataVersion;
 use barnabas_protocol::error::ErrorCode::{
     ElectionNotNeeded, IneligibleReplica, InvalidReplicaAssignment, InvalidRequest,
@@ -286,6 +288,39 @@ fn a_replica_that_is_down_at_the_cancellation_gets_a_mark_when_it_is_elected() {
     let marks = &cluster.partition("t", 0).unclean_elections;
     assert_eq!(*marks, elected.unclean_elections);
     cluster.check_reload();
+}
+
+#[test]
+fn the_replica_that_a_cancellation_leaves_is_elected_after_a_crash() {
+    for is_by_other_controller in [false, true] {
+        let (mut cluster, [one, _, _]) = cluster_with_brokers([1, 2, 3]);
+        let topic = cluster.create_topic(topic_on_brokers("t", [1])).unwrap();
+        cluster.reassign("t", Some(node_ids([2, 3]))).unwrap();
+        cluster.alter_isr(one, "t", &[(1, -1), (2, -1)]).unwrap();
+        cluster.shut_down(one);
+        let allow_unclean_elections = |cluster: &mut TestCluster, value| {
+            let key = "unclean.leader.election.enable";
+            let set = cluster.set_config(Resource::topic("t"), key, Some(value));
+            set.unwrap();
+        };
+        allow_unclean_elections(&mut cluster, "true");
+        cluster.reassign("t", None).unwrap();
+        allow_unclean_elections(&mut cluster, "false");
+        assert_eq!(cluster.partition("t", 0).last_known_elr, [one.id]);
+        if is_by_other_controller {
+            let keeps_removed_leader = PartitionChangeRecord {
+                topic_id: topic.topic_id,
+                partition_id: 0,
+                last_known_elr: Some(node_ids([2])),
+                ..Default::default()
+            };
+            cluster.story.appends(vec![keeps_removed_leader.into()]);
+        }
+
+        cluster.start_broker(1, -1);
+        assert_eq!(cluster.partition("t", 0).leader, one.id);
+        cluster.check_reload();
+    }
 }
 
 #[test]
