@@ -16,7 +16,8 @@ use crate::cut::{Cut, CutId, Pack};
 use crate::fault::Fault;
 use barnabas_base::Uuid;
 
-pub(crate) const CUTS: &str = "backup/cuts";
+/// The prefix of the objects that describe the cuts.
+pub const CUTS: &str = "backup/cuts";
 const PACKS: &str = "backup/packs";
 /// The epoch of a *founding* cut: the one that a restore writes to start a new generation. A
 /// coordinator uses its leader epoch plus one, so its cuts always sort after the founding one.

@@ -50,7 +50,8 @@ pub(super) async fn join(args: &RestoreArgs) -> Result<(), String> {
         Ok(()) => print(&format!("The replicas of this node are loaded. {next}.")),
         Err(fault) if fault.is_loss() => {
             return Err(format!(
-                "{fault}, so node {first} needs --allow-loss. {next}; it then loads the rest by itself."
+                "{fault}. The restore on node {first} needs --allow-loss, if it does not have that \
+                 already. {next}; it then loads the rest by itself."
             ));
         }
         Err(fault) => return Err(fault.to_string()),

@@ -9,7 +9,7 @@ use tokio::sync::mpsc;
 
 use super::text::{age, describe_at, losses, print, progress, size, time, waiting};
 use super::{RestoreArgs, SourceArgs};
-use barnabas_backup::catalog::{Catalog, CutName, round_of_pack};
+use barnabas_backup::catalog::{CUTS, Catalog, CutName, round_of_pack};
 use barnabas_backup::cut::Cut;
 use barnabas_backup::restoring::{
     Damage, Download, Part, Patience, Selection, Tolerance, unfinished_job,
@@ -128,7 +128,12 @@ impl<'a> Source<'a> {
         }
         let store = &self.store;
         let all = self.catalog.choices(None, self.args.allow_incomplete);
+        let is_pack = |key: &String| round_of_pack(key).is_some();
         Err(match (all.iter().map(|it| it.time_ms).min(), self.topic) {
+            _ if self.catalog.cuts.is_empty() && self.catalog.sizes.keys().any(is_pack) => format!(
+                "{store} has records of a backup, but no cut, without which they cannot be restored: \
+                 the first cut was not written, or the objects in {CUTS} were deleted and must be put back"
+            ),
             _ if self.catalog.cuts.is_empty() => format!(
                 "{store} has no backup: check {URL_OPTION}, and that the brokers have backup.enable=true"
             ),

@@ -292,6 +292,34 @@ fn a_broker_is_refused_if_it_has_loaded_an_object_that_the_restore_leaves_out() 
 }
 
 #[test]
+fn a_broker_that_cannot_join_for_a_lost_object_loads_the_rest_at_its_start() {
+    skip_unless_barnabas!();
+    let site = Site::new();
+    let (_, packs) = lose_node(&site);
+    let nodes = [Roles::Both, Roles::Broker].map(|it| (BrokerKind::Barnabas, it));
+    let options = site.options(&[("default.replication.factor", "2")]);
+    let mut cluster = Cluster::prepare(&nodes, &options);
+    spoil(&packs[2..3]);
+    let line = "restore --execute --brokers 1,2 --allow-loss";
+    expect_of(cluster.node(1), line, 0, &["offsets 2 to 2"]);
+    let advice = "needs --allow-loss, if it does not have that already";
+    expect_of(cluster.node(2), "restore --join --execute", 1, &[advice]);
+    cluster.start_all();
+    assert_eq!(cluster.equal_replicas("t").values().len(), 3);
+}
+
+#[test]
+fn a_store_without_cuts_is_told_apart_from_one_without_a_backup() {
+    skip_unless_barnabas!();
+    let site = Site::new();
+    let (node, _) = lose_node(&site);
+    fs::remove_dir_all(site.store.path().join("backup/cuts")).unwrap();
+    node.expect("restore", 1, &["the objects in backup/cuts were deleted"]);
+    fs::remove_dir_all(site.store.path().join("backup/packs")).unwrap();
+    node.expect("restore", 1, &["has no backup"]);
+}
+
+#[test]
 fn a_former_cluster_that_goes_on_keeps_the_cut_of_a_restore() {
     skip_unless_barnabas!();
     let site = Site::new();
