@@ -373,8 +373,11 @@ fn contains(log: &LogReader, other: &LogReader) -> bool {
 /// in place of a lost one, of which the copy may then be all that is left.
 fn has_begun_anew(log: &LogReader, copy: &LogReader) -> bool {
     let first = copy.local_start().0;
-    let is_reused = log.epoch_at(first) > copy.epoch_at(first);
-    copy.size() > 0 && (log.log_end_offset() <= first || is_reused)
+    let last = copy.log_end_offset() - 1;
+    // Such a log has only later leader epochs than the copy. Their epochs at `first` cannot be
+    // compared, because a copy learns no epoch for the offsets that compaction has removed.
+    let is_reused = log.epoch_at(first) > copy.epoch_at(last);
+    first <= last && (log.log_end_offset() <= first || is_reused)
 }
 
 fn find_registration<'a>(

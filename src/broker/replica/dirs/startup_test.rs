@@ -8,7 +8,8 @@ use super::moves_test::{ME, TOPIC, TestNode, partition_dirs_in, paths};
 use crate::fault::PartitionFault;
 use crate::manager::ReplicaManager;
 use barnabas_base::DirectoryId;
-use barnabas_log::testkit::write_file;
+use barnabas_log::log::Log;
+use barnabas_log::testkit::{batch, write_file};
 use barnabas_metadata::image::brokers::EMPTY;
 use barnabas_os::disk::Disk;
 use barnabas_os::sim_disk::{self, Failure, Lack};
@@ -245,6 +246,27 @@ fn the_copy_of_a_lost_log_is_set_aside_once_an_empty_log_has_taken_its_place() {
             assert!(!node.partition().is_moving());
         }
     }
+}
+
+#[test]
+fn the_move_of_a_log_whose_first_batch_is_compacted_away_resumes() {
+    let dir = TempDir::in_memory();
+    let node = TestNode::start(dir.path(), None, 0);
+    // The base offset and the leader epoch are not covered by the checksum.
+    let mut survivor = batch(3, 10).to_vec();
+    survivor[..8].copy_from_slice(&10_i64.to_be_bytes());
+    survivor[12..16].copy_from_slice(&0_i32.to_be_bytes());
+    let append = |log: &mut Log| log.append_as_follower(&survivor.into(), 0);
+    node.partition().with_log(append).unwrap();
+    node.request_move(&node.path(1)).unwrap();
+    node.continue_move();
+    node.manager.close_logs(7);
+    drop(node);
+
+    let node = TestNode::start(dir.path(), None, 1);
+    assert_eq!(node.partition_dirs(), ["a/t-0", "b/t-0 future"]);
+    node.complete_move();
+    assert_eq!((node.dir_name().as_str(), node.end()), ("b", 13));
 }
 
 #[test]
