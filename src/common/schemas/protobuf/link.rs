@@ -97,7 +97,7 @@ pub fn repaired(text: &str, budget: &Budget) -> Option<String> {
 }
 
 /// Turns a panic into an error. prost-reflect relies on the definitions of google.protobuf, and can
-/// panic if a schema replaces them.
+/// panic if a schema replaces them, or uses two custom options that have the same number.
 pub(super) fn without_panic<T>(run: impl FnOnce() -> Result<T, Invalid>) -> Result<T, Invalid> {
     catch_unwind(AssertUnwindSafe(run))
         .unwrap_or_else(|_| invalid("its definitions cannot be used"))

@@ -6,7 +6,7 @@
 
 use std::collections::HashMap;
 
-use prost_types::field_descriptor_proto::Label;
+use prost_types::field_descriptor_proto::{Label, Type};
 use prost_types::{
     DescriptorProto, EnumDescriptorProto, FieldDescriptorProto, FileDescriptorProto, MessageOptions,
 };
@@ -78,9 +78,14 @@ pub(super) fn is_entry(message: &DescriptorProto) -> bool {
     });
     is_marked
         && fields.eq([("key", 1), ("value", 2)])
-        && message.field[0].type_name.is_none()
+        && may_be_key(&message.field[0])
         && message.nested_type.is_empty()
         && message.enum_type.is_empty()
+}
+
+/// Whether the parser accepts the type of this field as the key of a `map`.
+fn may_be_key(field: &FieldDescriptorProto) -> bool {
+    field.type_name.is_none() && !matches!(field.r#type(), Type::Float | Type::Double | Type::Bytes)
 }
 
 /// Removes underscores and capitalizes the letter after each. With `is_capital`, the first letter

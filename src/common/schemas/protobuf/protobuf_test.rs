@@ -74,6 +74,34 @@ fn the_spelled_out_entry_of_a_map_is_that_map() {
 }
 
 #[test]
+fn an_entry_stays_spelled_out_if_no_map_can_have_its_key() {
+    for key in ["float", "double", "bytes", "A"] {
+        let text = format!(
+            "syntax = 'proto3'; message A {{ repeated ZEntry z = 1;
+            message ZEntry {{ option map_entry = true; {key} key = 1; int32 value = 2; }} }}"
+        );
+        let given = schema(&text);
+        for printed in [
+            given.canonical(),
+            &given.normalized(&Budget::new()).unwrap(),
+        ] {
+            assert!(printed.contains("message ZEntry"), "{printed}");
+            schema(printed);
+        }
+    }
+}
+
+#[test]
+fn a_descriptor_has_no_options_if_two_of_them_share_a_number() {
+    let text = "syntax = 'proto2'; import 'google/protobuf/descriptor.proto';
+        extend google.protobuf.FieldOptions { optional A rule = 5000; optional float limit = 5000; }
+        message A { optional int32 a = 1 [(limit) = 1, (rule) = { a: 1 }]; }";
+    let serialized = schema(text).formatted("serialized", &Budget::new());
+    let again = schema(&serialized.unwrap().unwrap());
+    assert!(again.canonical().contains("optional int32 a = 1;"));
+}
+
+#[test]
 fn normalization_sorts_fields_and_keeps_the_positions_of_messages() {
     let text =
         "syntax = 'proto3'; message A { map<int32, B> z = 2; message B {} map<int32, B> y = 1; }";
