@@ -262,6 +262,7 @@ fn without_options(file: &FileDescriptorProto) -> FileDescriptorProto {
     for_each_options(&mut file, &mut |_, options| {
         options.retain(|it| matches!(&it.name[..], [name] if !name.is_extension && EFFECTIVE.contains(&name.name_part.as_str())));
     });
+    for_each_message(&mut file.message_type, &mut normalize::unmark_false_entry);
     file
 }
 

@@ -83,6 +83,17 @@ pub(super) fn is_entry(message: &DescriptorProto) -> bool {
         && message.enum_type.is_empty()
 }
 
+/// Takes `map_entry` from a message that lacks a usable key or a value. The linker does not check
+/// that, and everything that reads a map relies on it. On the wire, such a map is a list of messages.
+pub(super) fn unmark_false_entry(message: &mut DescriptorProto) {
+    let field = |number| message.field.iter().find(|it| it.number() == number);
+    let is_usable = field(1).is_some_and(may_be_key) && field(2).is_some();
+    if !is_usable && let Some(options) = &mut message.options {
+        let written = &mut options.uninterpreted_option;
+        written.retain(|it| option_name(it) != "map_entry");
+    }
+}
+
 /// Whether the parser accepts the type of this field as the key of a `map`.
 fn may_be_key(field: &FieldDescriptorProto) -> bool {
     field.type_name.is_none() && !matches!(field.r#type(), Type::Float | Type::Double | Type::Bytes)

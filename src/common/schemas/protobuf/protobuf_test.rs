@@ -92,6 +92,25 @@ fn an_entry_stays_spelled_out_if_no_map_can_have_its_key() {
 }
 
 #[test]
+fn an_entry_that_no_map_can_have_is_an_ordinary_message() {
+    for fields in [
+        "int32 value = 2;",
+        "int32 key = 1; int32 value = 3;",
+        "double key = 1; int32 value = 2;",
+    ] {
+        let given = schema(&format!(
+            "syntax = 'proto3'; message A {{ repeated ZEntry z = 1;
+            message ZEntry {{ option map_entry = true; {fields} }} }}"
+        ));
+        assert!(given.sample(None).is_some(), "{fields}");
+        let record = given.encode(r#"{"z":[{"value":7}]}"#, None).unwrap();
+        let shown = given.show(&record).unwrap().text;
+        assert_eq!(given.encode(&shown, None).unwrap(), record, "{shown}");
+        assert!(shown.contains('7'), "{shown}");
+    }
+}
+
+#[test]
 fn a_descriptor_has_no_options_if_two_of_them_share_a_number() {
     let text = "syntax = 'proto2'; import 'google/protobuf/descriptor.proto';
         extend google.protobuf.FieldOptions { optional A rule = 5000; optional float limit = 5000; }
