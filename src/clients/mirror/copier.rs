@@ -267,8 +267,10 @@ fn take_position(
 }
 
 impl Reader {
+    /// Keeps a connection even if the broker has closed it. The broker may have restarted with other
+    /// logs in the same leader epochs, so the fetch must fail, which makes its partitions begin again.
     async fn connect(&mut self, address: &HostAndPort) -> Result<Connection, ClientError> {
-        match self.connection.take().and_then(Connection::into_open) {
+        match self.connection.take() {
             Some(connection) => Ok(connection),
             None => open(address, &self.shared.settings.source).await,
         }
@@ -313,6 +315,8 @@ impl Reader {
         may_wait: bool,
     ) -> Vec<Parcel> {
         if wanted.is_empty() {
+            // No partition relies on the connection now, so its end is no error.
+            self.connection.take_if(Connection::is_closed);
             return Vec::new();
         }
         self.wait_for_turn(may_wait).await;

@@ -67,6 +67,37 @@ fn a_truncated_source_stops_its_partition_even_after_it_has_grown_again() {
 }
 
 #[test]
+fn a_source_that_is_replaced_between_two_fetches_stops_its_partition() {
+    skip_unless_barnabas!();
+    let mut pair = Pair::start();
+    let (mut source, _) = pair.connect();
+    source.create_topic("t", 1);
+    write(&mut source, "t", "a", 0..1);
+    pair.source.stop();
+    let saved = pair.source.directory().join("saved");
+    copy_dir(&pair.source.log_dir(), &saved);
+    pair.source.restart();
+    let (mut source, mut target) = pair.connect();
+    let mirror = pair.sites.start("--topics t --max-rate 100KB");
+    wait_for_end(&mut target, "t", 1);
+
+    // After this record, the limit on the rate leaves the connection idle for three seconds.
+    source.produce("t", -1, &[&vec![0; 300_000]]);
+    wait_for_end(&mut target, "t", 2);
+    mirror.freeze();
+    pair.source.stop();
+    std::fs::remove_dir_all(pair.source.log_dir()).unwrap();
+    copy_dir(&saved, &pair.source.log_dir());
+    pair.source.restart();
+    let (mut source, _) = pair.connect();
+    write(&mut source, "t", "other", 1..4);
+    mirror.signal(Signal::SIGCONT);
+    pair.sites
+        .wait_for_status("t", |it| it["state"] == "stopped");
+    assert_eq!(target.end_offset("t", 0), 2);
+}
+
+#[test]
 fn a_source_that_was_created_again_stops_its_topic_until_the_copy_is_deleted() {
     skip_unless_barnabas!();
     let pair = Pair::start();
