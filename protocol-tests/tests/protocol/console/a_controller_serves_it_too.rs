@@ -2,6 +2,7 @@
 
 use std::io::{Read, Write};
 use std::net::TcpStream;
+use std::time::Duration;
 
 use serde_json::{Value, json};
 
@@ -150,6 +151,35 @@ fn it_prefers_a_broker_with_the_newest_metadata_and_warns_if_there_is_none() {
     ));
     cluster.links().into_iter().for_each(Link::restore);
     console.wait_for("topics", json!({}), |it| !is_behind(it));
+}
+
+#[test]
+fn a_backward_search_reads_growing_windows_from_a_distant_broker() {
+    skip_unless_barnabas!();
+    let mut cluster = prepare(&[Roles::Controller, Roles::Broker], &[]);
+    let console = Console::enable(cluster.node_mut(1));
+    let link = cluster.replicate_through_link(2);
+    let controller = cluster.node_mut(1);
+    controller.set_option("inter.broker.listener.name", "PEERS");
+    let protocols = "PEERS:PLAINTEXT,CONTROLLER:PLAINTEXT";
+    controller.set_option("listener.security.protocol.map", protocols);
+    cluster.start_all();
+    let mut client = cluster.connect(2);
+    client.create_topic("t", 1);
+    client.produce("t", -1, &[&b"other"[..]; 3000]);
+    console.wait_for("topic", json!({"name": "t"}), |_| true);
+
+    link.set_delay(Duration::from_millis(100));
+    let mut read = json!({"cursor": [{"index": 0, "next": "0", "end": "3000"}], "span": 50});
+    let mut calls = 0;
+    while read["cursor"][0]["end"] != "0" {
+        // Windows of the first size would take 60 calls.
+        assert!(calls < 20, "{read}");
+        calls += 1;
+        let filter = json!({"text": "hit"});
+        let next = json!({"topic": "t", "cursor": read["cursor"], "span": read["span"], "limit": 7, "filter": filter});
+        read = console.wait_for("records", next, |_| true);
+    }
 }
 
 #[test]

@@ -54,6 +54,8 @@ pub(super) struct Reader<'a> {
     pub(super) decoder: Decoder,
     /// The first and the last timestamp that the last read has seen in each partition.
     pub(super) times: BTreeMap<i32, [i64; 2]>,
+    /// How many rounds of fetches, one from each leader, have brought records in the last read.
+    pub(super) rounds: usize,
     /// The partitions of which the sink has enough.
     satisfied: BTreeSet<i32>,
     admin: Admin,
@@ -85,6 +87,7 @@ impl<'a> Reader<'a> {
             // No schema outlasts the call, since the next user may not read it.
             decoder: Decoder::new(&topic, types, Schemas::new(SCHEMAS_MAX)),
             times: BTreeMap::new(),
+            rounds: 0,
             satisfied: BTreeSet::new(),
             admin,
             topic,
@@ -138,6 +141,7 @@ impl<'a> Reader<'a> {
         sink: Sink<'_>,
     ) -> Result<(), Failure> {
         self.times.clear();
+        self.rounds = 0;
         loop {
             let mut unread =
                 Vec::from_iter(cursor.iter().filter(|it| !it.1.is_empty()).map(|it| *it.0));
@@ -168,6 +172,8 @@ impl<'a> Reader<'a> {
             // A leader returns nothing while the user is throttled, or a remote segment loads.
             if before == *cursor {
                 clock::sleep(EMPTY_FETCH_PAUSE).await;
+            } else {
+                self.rounds += 1;
             }
         }
     }
