@@ -121,6 +121,20 @@ async function aLogoutHoldsOnBothNodes(tab) {
   assert.deepEqual([await user(), await user()], [null, null]);
 }
 
+/**
+ * The shop adds a tiny remote segment every second, and a search needs a fetch for each. On a busy machine it has both
+ * more segments and slower fetches, so only each step has a time limit.
+ */
+async function waitWhileTheSearchAdvances(tab) {
+  for (let last = ""; !last.startsWith("Finished"); console.log(last)) {
+    last = await eventually(async () => {
+      const [progress] = (await tab.page.getByText(/at \d+%: found/).innerText()).split(":");
+      assert.notEqual(progress, last);
+      return progress;
+    });
+  }
+}
+
 async function aRestrictedUserSearchesAndCanChangeNothing(tab) {
   const areDisabled = (...names) => Promise.all(names.map((name) =>
     tab.page.getByRole("button", { name, exact: true, disabled: true }).first().waitFor()));
@@ -132,6 +146,7 @@ async function aRestrictedUserSearchesAndCanChangeNothing(tab) {
   // This order is only in the remote store.
   await tab.fill({ "Field": "number", "Value of field": "3" });
   await tab.press("Search");
+  await waitWhileTheSearchAdvances(tab);
   await tab.sees("Finished at 100%: found 1 record");
   await tab.seesRow("Records", { Value: /"article 3"/ });
   await areDisabled("Produce", "Add partitions", "Empty", "Delete", "Send again");
