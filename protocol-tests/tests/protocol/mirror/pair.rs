@@ -1,10 +1,13 @@
 //! Two single nodes with a mirror between them, and what the tests do with them.
 
+use std::fs;
 use std::ops::Range;
+use std::path::PathBuf;
 
 use bytes::Bytes;
 use kafka_protocol::messages::OffsetCommitRequest;
 use protocol_tests::Broker;
+use protocol_tests::log_dirs::copy_dir;
 use protocol_tests::mirror::Sites;
 use protocol_tests::topics::{TOPIC, describe_request};
 use protocol_tests::transactions::{GROUP, find_coordinator, stable_offset};
@@ -48,6 +51,25 @@ impl Pair {
             Connection::open(&self.source),
             Connection::open(&self.target),
         )
+    }
+
+    /// Restarts the source, and keeps a copy of its disk from the time between.
+    pub(super) fn save_disk_of_source(&mut self) {
+        self.source.stop();
+        copy_dir(&self.source.log_dir(), &self.saved_disk());
+        self.source.restart();
+    }
+
+    /// Restarts the source with the disk that `save_disk_of_source` has kept.
+    pub(super) fn roll_source_back(&mut self) {
+        self.source.stop();
+        fs::remove_dir_all(self.source.log_dir()).unwrap();
+        copy_dir(&self.saved_disk(), &self.source.log_dir());
+        self.source.restart();
+    }
+
+    fn saved_disk(&self) -> PathBuf {
+        self.source.directory().join("saved")
     }
 }
 

@@ -4,7 +4,7 @@ use std::fs;
 
 use protocol_tests::Broker;
 use protocol_tests::cluster::Cluster;
-use protocol_tests::log_dirs::{copy_dir, files_below, utf8};
+use protocol_tests::log_dirs::{files_below, utf8};
 use protocol_tests::mirror::{Sites, stop, wait_for_output};
 use protocol_tests::skip_unless_barnabas;
 use protocol_tests::topics::{create_topic, delete_records};
@@ -104,10 +104,7 @@ fn a_site_that_has_lost_copied_records_and_reused_their_offsets_gets_them_back()
     let (mut first, _) = pair.connect();
     first.create_topic("t", 1);
     write(&mut first, "t", "common", 0..5);
-    pair.source.stop();
-    let saved = pair.source.directory().join("saved");
-    copy_dir(&pair.source.log_dir(), &saved);
-    pair.source.restart();
+    pair.save_disk_of_source();
     let (mut first, mut second) = pair.connect();
     write(&mut first, "t", "copied", 5..12);
     let mirror = pair.sites.start("--topics t");
@@ -115,10 +112,7 @@ fn a_site_that_has_lost_copied_records_and_reused_their_offsets_gets_them_back()
     stop(&mirror);
     pair.sites.expect(FORCE, 0, &[]);
 
-    pair.source.stop();
-    fs::remove_dir_all(pair.source.log_dir()).unwrap();
-    copy_dir(&saved, &pair.source.log_dir());
-    pair.source.restart();
+    pair.roll_source_back();
     let (mut first, _) = pair.connect();
     write(&mut first, "t", "reused", 5..14);
     let back = pair.sites.reversed();

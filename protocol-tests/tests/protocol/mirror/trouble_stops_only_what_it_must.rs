@@ -3,7 +3,6 @@
 use kafka_protocol::messages::DeleteTopicsRequest;
 use nix::sys::signal::Signal;
 use protocol_tests::cluster::Cluster;
-use protocol_tests::log_dirs::copy_dir;
 use protocol_tests::mirror::{Sites, stop, wait_for_output};
 use protocol_tests::ports::free_port;
 use protocol_tests::skip_unless_barnabas;
@@ -23,10 +22,7 @@ fn a_truncated_source_stops_its_partition_even_after_it_has_grown_again() {
         source.create_topic(topic, 1);
         write(&mut source, topic, "a", 0..2);
     }
-    pair.source.stop();
-    let saved = pair.source.directory().join("saved");
-    copy_dir(&pair.source.log_dir(), &saved);
-    pair.source.restart();
+    pair.save_disk_of_source();
     let (mut source, mut target) = pair.connect();
     let mirror = pair.sites.start("--topics .*");
     for topic in ["short", "regrown"] {
@@ -35,10 +31,7 @@ fn a_truncated_source_stops_its_partition_even_after_it_has_grown_again() {
     }
 
     mirror.freeze();
-    pair.source.stop();
-    std::fs::remove_dir_all(pair.source.log_dir()).unwrap();
-    copy_dir(&saved, &pair.source.log_dir());
-    pair.source.restart();
+    pair.roll_source_back();
     let (mut source, _) = pair.connect();
     write(&mut source, "regrown", "other", 2..9);
     write(&mut source, "intact", "a", 2..4);
@@ -73,10 +66,7 @@ fn a_source_that_is_replaced_between_two_fetches_stops_its_partition() {
     let (mut source, _) = pair.connect();
     source.create_topic("t", 1);
     write(&mut source, "t", "a", 0..1);
-    pair.source.stop();
-    let saved = pair.source.directory().join("saved");
-    copy_dir(&pair.source.log_dir(), &saved);
-    pair.source.restart();
+    pair.save_disk_of_source();
     let (mut source, mut target) = pair.connect();
     let mirror = pair.sites.start("--topics t --max-rate 100KB");
     wait_for_end(&mut target, "t", 1);
@@ -85,10 +75,7 @@ fn a_source_that_is_replaced_between_two_fetches_stops_its_partition() {
     source.produce("t", -1, &[&vec![0; 300_000]]);
     wait_for_end(&mut target, "t", 2);
     mirror.freeze();
-    pair.source.stop();
-    std::fs::remove_dir_all(pair.source.log_dir()).unwrap();
-    copy_dir(&saved, &pair.source.log_dir());
-    pair.source.restart();
+    pair.roll_source_back();
     let (mut source, _) = pair.connect();
     write(&mut source, "t", "other", 1..4);
     mirror.signal(Signal::SIGCONT);
