@@ -165,6 +165,9 @@ impl ReplicaManager {
         if registration.has_leader() && registration.isr.contains(&self.node) {
             partition.was_in_sync.store(true, Ordering::Relaxed);
         }
+        if registration.has_leader() && registration.leader != self.node {
+            partition.set_adopted(false);
+        }
 
         // A leader whose log may end before its records in remote storage is held back (see
         // `replication/held_leaders.rs`). The hold is set before the new role, so that the leader

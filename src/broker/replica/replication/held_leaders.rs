@@ -88,9 +88,6 @@ impl Partition {
             .is_some_and(|it| log.has_remote_part() && it < log.local_start().0);
 
         // An adopted copy can end anywhere, even if the partition has one replica.
-        if next.has_leader() && next.leader != self.local_node {
-            self.set_adopted(false);
-        }
         let is_adopted = self.hold.is_adopted.load(Ordering::SeqCst);
         let is_incomplete = is_unclean
             || is_adopted
