@@ -70,7 +70,7 @@ pub struct ReplicaManager {
     /// Replicas for which the startup has found a future log in the directory that the metadata
     /// names.
     pub(super) registered_moves: Mutex<HashSet<(TopicId, i32)>>,
-    /// Future logs whose original is gone, until the replica has a partition.
+    /// Future logs whose original is gone, until the replica needs a log.
     pub(super) orphaned_copies: Mutex<HashMap<(TopicId, i32), LogHandle>>,
     /// Partitions whose log is missing, damaged or in an offline directory.
     pub(super) offline_partitions: RwLock<HashSet<(TopicId, i32)>>,

@@ -202,7 +202,7 @@ impl ReplicaManager {
         }
         let name = TopicPartition::new(topic.name.clone(), index);
         let wanted = self
-            .copy_to_adopt(key, registration)
+            .needed_copy(key, registration)
             .map(|copy| copy.dir.id())
             .or_else(|| self.moves.preferred_dir(&name))
             .or_else(|| assigned_dir(registration, self.node));

@@ -165,9 +165,6 @@ impl ReplicaManager {
         if registration.has_leader() && registration.isr.contains(&self.node) {
             partition.was_in_sync.store(true, Ordering::Relaxed);
         }
-        if registration.has_leader() && registration.leader != self.node {
-            partition.set_adopted(false);
-        }
 
         // A leader whose log may end before its records in remote storage is held back (see
         // `replication/held_leaders.rs`). The hold is set before the new role, so that the leader
@@ -260,11 +257,9 @@ impl ReplicaManager {
                 self.dirs.create(new, dir)
             }
         };
-        let adopted = match self.copy_to_adopt(key, registration) {
-            Some(copy) => self.adopt_copy(&topic_partition, &copy, &topic_config.log),
-            None => Ok(()),
-        };
-        let log = adopted.and_then(|()| match create(target_dir.or(default_dir)) {
+        let resolved =
+            self.resolve_orphaned_copy((key, &topic_partition), registration, &topic_config.log);
+        let log = resolved.and_then(|()| match create(target_dir.or(default_dir)) {
             // Another log directory may have space.
             Err(CreateLogError::Blocked(fault)) if fault.is_disk_full() && target_dir.is_none() => {
                 create(None)
@@ -273,7 +268,6 @@ impl ReplicaManager {
         });
         match log {
             Ok(log) => {
-                let is_adopted = self.forget_orphaned_copy(key, &log);
                 let partition = Arc::new(Partition::new(
                     topic.id,
                     self.node,
@@ -282,7 +276,6 @@ impl ReplicaManager {
                     self.background.clone(),
                 ));
                 partition.set_eligible_copy(is_eligible_copy);
-                partition.set_adopted(is_adopted);
                 self.partitions.write().insert(key, partition.clone());
 
                 // The creation may have hung on its disk until another replica took over. The

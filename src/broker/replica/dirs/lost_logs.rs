@@ -112,7 +112,7 @@ impl ReplicaManager {
                     self.report_lost_log((topic.id, index), name);
                 }
             } else if is_only_replica && directory.is_some_and(|id| self.is_usable_dir(id)) {
-                let copy = self.copy_to_adopt((topic.id, index), registration);
+                let copy = self.needed_copy((topic.id, index), registration);
                 if copy.is_none() {
                     warn!(partition = %name, data_at_risk = true, "the log of the only replica is missing, the partition continues without its records");
                 }

@@ -54,7 +54,11 @@ pub(crate) fn image(directory: DirectoryId, isr: &[NodeId], elr: &[NodeId]) -> A
 /// Returns a manager that has not loaded its logs, and the id of its directory.
 pub(crate) fn open(root: &Path) -> (ReplicaManager, DirectoryId) {
     let dirs = open_log_dirs(&[root.to_owned()]);
-    let properties = [("log.dirs".to_owned(), root.display().to_string())];
+    let properties = [
+        ("log.dirs", root.to_str().unwrap()),
+        ("remote.log.storage.url", "file:///store"),
+    ];
+    let properties = properties.map(|(name, value)| (name.to_owned(), value.to_owned()));
     let (config, _) = BrokerConfig::from_properties(&properties).unwrap();
     let id = dirs.dirs()[0].id();
     (

@@ -33,6 +33,6 @@ mod invariants_test;
 #[cfg(test)]
 pub(super) mod moves_test;
 #[cfg(test)]
-pub(super) mod startup_test;
+mod startup_test;
 #[cfg(test)]
 mod syncing_test;

@@ -86,7 +86,7 @@ fn image(registered: DirectoryId, epoch: i32) -> Arc<MetadataImage> {
 
 impl TestNode {
     /// Starts a node. The metadata assigns the partition to the directory `registered`.
-    pub(crate) fn start(root: &Path, registered: Option<DirectoryId>, epoch: i32) -> Self {
+    pub(super) fn start(root: &Path, registered: Option<DirectoryId>, epoch: i32) -> Self {
         Self::start_on(&paths(root), registered, epoch)
     }
 

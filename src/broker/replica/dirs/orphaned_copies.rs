@@ -15,10 +15,17 @@ use barnabas_metadata::image::topics;
 
 const LOGGER: &str = "barnabas::replica::dirs::orphaned_copies";
 
+/// Whether a copy of any length is better than an empty log. That of a tiered partition is not: it
+/// can end before the remote segments, and would give out their offsets again. An empty log waits
+/// for remote storage, also after a restart.
+pub(super) fn may_be_short(config: &LogConfig) -> bool {
+    config.tiering.is_none()
+}
+
 impl ReplicaManager {
-    /// The orphaned copy that a replica uses instead of a new log. A replica that can copy from a
-    /// leader uses none, because the move may have been stuck on a full disk.
-    pub(crate) fn copy_to_adopt(
+    /// The orphaned copy of a replica that cannot copy its log from a leader. Otherwise a new log
+    /// is better, because the move may have been stuck on a full disk.
+    pub(crate) fn needed_copy(
         &self,
         key: PartitionKey,
         registration: &topics::Partition,
@@ -28,26 +35,33 @@ impl ReplicaManager {
         (is_online && !self.has_other_leader(registration)).then_some(copy)
     }
 
-    /// Makes an orphaned copy the log of its partition, unless that has one.
-    pub(crate) fn adopt_copy(
+    /// Decides on the orphaned copy of a replica that is about to get a new log, if it has one.
+    pub(crate) fn resolve_orphaned_copy(
+        &self,
+        (key, partition): (PartitionKey, &TopicPartition),
+        registration: &topics::Partition,
+        config: &Arc<LogConfig>,
+    ) -> Result<(), CreateLogError> {
+        match self.needed_copy(key, registration) {
+            Some(copy) if may_be_short(config) => self.adopt_copy(partition, &copy, config)?,
+            Some(copy) => self.set_aside_future_log(partition, &copy),
+            None => {}
+        }
+        self.orphaned_copies.lock().remove(&key);
+        Ok(())
+    }
+
+    /// Makes an orphaned copy the log of its partition.
+    pub(super) fn adopt_copy(
         &self,
         partition: &TopicPartition,
         copy: &LogHandle,
         config: &Arc<LogConfig>,
     ) -> Result<(), CreateLogError> {
-        if self.dirs.log(partition).is_none() {
-            // The options of the topic may have changed since the start.
-            copy.log.lock().set_config(config.clone());
-            self.dirs.adopt_future(partition, copy)?;
-            warn!(%partition, data_at_risk = true, "the original log is missing, using its future log instead");
-        }
+        // The options of the topic may have changed since the start.
+        copy.log.lock().set_config(config.clone());
+        self.dirs.adopt_future(partition, copy)?;
+        warn!(%partition, data_at_risk = true, "the original log is missing, using its future log instead");
         Ok(())
-    }
-
-    /// Forgets the orphaned copy of a replica that has got `log`. Returns whether these are the
-    /// same.
-    pub(crate) fn forget_orphaned_copy(&self, key: PartitionKey, log: &LogHandle) -> bool {
-        let copy = self.orphaned_copies.lock().remove(&key);
-        copy.is_some_and(|it| Arc::ptr_eq(&it.log, &log.log))
     }
 }

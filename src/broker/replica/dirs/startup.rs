@@ -7,6 +7,7 @@ use std::sync::atomic::Ordering;
 
 use parking_lot::Mutex;
 
+use super::orphaned_copies::may_be_short;
 use super::recovery_progress::RecoveryProgressLog;
 use crate::changed_partitions::PartitionKey;
 use crate::manager::ReplicaManager;
@@ -291,15 +292,19 @@ impl ReplicaManager {
             if self.dirs.has_offline() || self.dirs.has_damaged(&topic_partition) {
                 continue;
             }
-            let key = (topic.id, topic_partition.partition);
-            self.orphaned_copies.lock().insert(key, copy.clone());
 
             // The metadata names the new directory only after the copy has nearly caught up. A
-            // replica that is known to have lost its log can use a copy of any length.
-            if registered.is_some() || self.is_known_as_lost(registration) {
-                let adopted = self.adopt_copy(&topic_partition, &copy, &config.log);
-                if let Err(CreateLogError::DirFailed(failed)) = adopted {
-                    self.handle_failed_dirs(vec![failed]);
+            // replica that is known to have lost its log needs no such proof.
+            let is_usable = registered.is_some()
+                || (self.is_known_as_lost(registration) && may_be_short(&config.log));
+            match is_usable.then(|| self.adopt_copy(&topic_partition, &copy, &config.log)) {
+                Some(Ok(())) => {}
+                Some(Err(CreateLogError::DirFailed(failed))) => {
+                    self.handle_failed_dirs(vec![failed])
+                }
+                None | Some(Err(CreateLogError::Blocked(_) | CreateLogError::NoDir)) => {
+                    let key = (topic.id, topic_partition.partition);
+                    self.orphaned_copies.lock().insert(key, copy);
                 }
             }
         }
@@ -344,8 +349,8 @@ impl ReplicaManager {
         })
     }
 
-    fn set_aside_future_log(&self, partition: &TopicPartition, copy: &LogHandle) {
-        warn!(%partition, data_at_risk = true, "the future log of this partition has records that its present log lacks, it is set aside as stray");
+    pub(super) fn set_aside_future_log(&self, partition: &TopicPartition, copy: &LogHandle) {
+        warn!(%partition, data_at_risk = true, "the future log of this partition may have records that its present log lacks, it is set aside as stray");
         self.dirs.forget_future(partition);
         if let Err(fault) = copy.dir.mark_stray(&mut copy.log.lock()) {
             error!(%partition, %fault, "cannot set a stray log aside");
@@ -377,7 +382,8 @@ fn has_begun_anew(log: &LogReader, copy: &LogReader) -> bool {
     // Such a log has only later leader epochs than the copy. Their epochs at `first` cannot be
     // compared, because a copy learns no epoch for the offsets that compaction has removed.
     let is_reused = log.epoch_at(first) > copy.epoch_at(last);
-    first <= last && (log.log_end_offset() <= first || is_reused)
+    let has_records = copy.size() > 0 && first <= last;
+    has_records && (log.log_end_offset() <= first || is_reused)
 }
 
 fn find_registration<'a>(

@@ -7,9 +7,11 @@ use super::lost_logs::tests::{OTHER, apply, image, open, reported};
 use super::moves_test::{ME, TOPIC, TestNode, partition_dirs_in, paths};
 use crate::fault::PartitionFault;
 use crate::manager::ReplicaManager;
+use crate::metadata_updates_test::topic_option;
 use barnabas_base::DirectoryId;
 use barnabas_log::log::Log;
 use barnabas_log::testkit::{batch, write_file};
+use barnabas_metadata::image::MetadataImage;
 use barnabas_metadata::image::brokers::EMPTY;
 use barnabas_os::disk::Disk;
 use barnabas_os::sim_disk::{self, Failure, Lack};
@@ -19,7 +21,7 @@ const SEGMENT: &str = "00000000000000000000.log";
 
 /// Stops a node during a move from `a` to `b`, whose copy has three of five records. Returns the
 /// ids of both directories.
-pub(crate) fn stop_during_move(root: &Path) -> [DirectoryId; 2] {
+fn stop_during_move(root: &Path) -> [DirectoryId; 2] {
     let node = TestNode::start(root, None, 0);
     node.append(3);
     node.request_move(&node.path(1)).unwrap();
@@ -91,6 +93,34 @@ fn a_replica_that_has_lost_its_log_leads_with_its_future_log_and_not_with_an_emp
     let replica = manager.partition(TOPIC, 0).unwrap();
     assert_eq!(replica.reader().log_end_offset(), 3);
     assert_eq!(partition_dirs_in(&dir.path().join("b")), ["b/t-0"]);
+}
+
+fn tiered(image: &MetadataImage) -> Arc<MetadataImage> {
+    let option = topic_option("t", "remote.storage.enable", Some("true"));
+    let mut image = image.clone();
+    image.replay(&option).unwrap();
+    Arc::new(image)
+}
+
+#[test]
+fn a_tiered_replica_leads_with_an_empty_log_and_sets_its_short_future_log_aside() {
+    for is_known_at_start in [false, true] {
+        let dir = TempDir::in_memory();
+        let [a, b] = stop_during_move(dir.path());
+        let (manager, _) = open(&dir.path().join("b"));
+        let lost = tiered(&image(EMPTY, &[], &[]));
+        if is_known_at_start {
+            manager.load_logs(&lost, &|_| false);
+        } else {
+            manager.load_logs(&tiered(&image(a, &[], &[ME])), &|_| false);
+            apply(&manager, &lost);
+        }
+        apply(&manager, &tiered(&image(b, &[ME], &[])));
+        let dirs = partition_dirs_in(&dir.path().join("b"));
+        assert_eq!(dirs, ["b/t-0", "b/t-0 stray"], "{is_known_at_start}");
+        let replica = manager.partition(TOPIC, 0).unwrap();
+        assert_eq!(replica.reader().log_end_offset(), 0);
+    }
 }
 
 #[test]

@@ -38,9 +38,6 @@ pub(crate) struct Hold {
     is_for_rebuild: AtomicBool,
     /// The last epoch that was held for `diverged_leaders.rs`.
     diverged_epoch: AtomicI32,
-    /// Whether the log is the copy of an interrupted move (see `dirs/orphaned_copies.rs`), and has
-    /// met neither remote storage nor another leader since.
-    is_adopted: AtomicBool,
 }
 
 impl Default for Hold {
@@ -49,7 +46,6 @@ impl Default for Hold {
             epoch: AtomicI32::new(NOT_HELD),
             is_for_rebuild: AtomicBool::new(false),
             diverged_epoch: AtomicI32::new(NOT_HELD),
-            is_adopted: AtomicBool::new(false),
         }
     }
 }
@@ -62,10 +58,6 @@ impl Hold {
 }
 
 impl Partition {
-    pub(crate) fn set_adopted(&self, is_adopted: bool) {
-        self.hold.is_adopted.store(is_adopted, Ordering::SeqCst);
-    }
-
     /// Holds a leader that is about to be elected uncleanly, or with an incomplete log. The caller
     /// queues it once it has its role.
     pub(crate) fn hold_if_incomplete(&self, next: &topics::Partition, has_crashed: bool) -> bool {
@@ -86,13 +78,8 @@ impl Partition {
         let lacks_marker = log
             .first_open_txn_offset()
             .is_some_and(|it| log.has_remote_part() && it < log.local_start().0);
-
-        // An adopted copy can end anywhere, even if the partition has one replica.
-        let is_adopted = self.hold.is_adopted.load(Ordering::SeqCst);
-        let is_incomplete = is_unclean
-            || is_adopted
-            || lacks_marker
-            || log.log_start_offset() == log.log_end_offset();
+        let is_incomplete =
+            is_unclean || lacks_marker || log.log_start_offset() == log.log_end_offset();
         let is_held = next.leader == self.local_node
             && log.config().tiering.is_some()
             && next.leader_epoch > self.leader_and_isr().leader_epoch.max(LeaderEpoch(0))
@@ -181,7 +168,6 @@ impl Partition {
     /// Ends the hold of this epoch, so that the leader begins to serve requests.
     pub fn release(&self, epoch: LeaderEpoch) {
         let order = Ordering::SeqCst;
-        self.set_adopted(false);
 
         // A later epoch may have been held meanwhile, and that hold must stay.
         let _ = self
@@ -279,20 +265,19 @@ impl ReplicaManager {
 mod tests {
     use super::*;
     use crate::dirs::moves_test::TestNode;
-    use crate::dirs::startup_test::stop_during_move;
     use crate::testkit::leader;
     use barnabas_base::{NodeId, PartitionEpoch};
     use barnabas_log::config::{LogConfig, Tiering};
     use barnabas_log::testkit::{batch, client_append, producer_batch};
     use barnabas_metadata::image::brokers::Brokers;
-    use barnabas_os::disk::Disk;
     use barnabas_os::sim_disk::{self, Lack};
     use barnabas_os::testkit::TempDir;
 
     const ME: NodeId = NodeId(1);
     const OTHER: NodeId = NodeId(2);
 
-    fn tiered() -> LogConfig {
+    /// The leader in epoch 0 of a tiered partition without records.
+    fn empty(dir: &TempDir) -> Arc<Partition> {
         let tiering = Tiering {
             local_retention_ms: -1,
             local_retention_bytes: -1,
@@ -300,15 +285,11 @@ mod tests {
             copy_lag_bytes: -1,
             is_read_only: false,
         };
-        LogConfig {
+        let config = LogConfig {
             tiering: Some(tiering),
             ..LogConfig::default()
-        }
-    }
-
-    /// The leader in epoch 0 of a tiered partition without records.
-    fn empty(dir: &TempDir) -> Arc<Partition> {
-        leader(dir, tiered())
+        };
+        leader(dir, config)
     }
 
     fn starting_with(dir: &TempDir, records: &Bytes) -> Arc<Partition> {
@@ -398,24 +379,6 @@ mod tests {
             copied.unwrap().remove().unwrap();
         });
         assert!(partition.hold_if_incomplete(&election(1), false));
-    }
-
-    #[test]
-    fn the_copy_of_a_move_is_held_until_it_has_been_compared_with_remote_storage() {
-        // The start adopts a copy in the registered directory, and the creation of the partition
-        // any other.
-        for registered in [0, 1] {
-            let dir = TempDir::in_memory();
-            let ids = stop_during_move(dir.path());
-            Disk.remove_dir_all(&dir.path().join("a/t-0")).unwrap();
-            let node = TestNode::start(dir.path(), Some(ids[registered]), 1);
-            let partition = node.partition();
-            partition.with_log(|log| log.set_config(Arc::new(tiered())));
-            assert!(partition.hold_if_incomplete(&election(2), false));
-            assert!(partition.hold_if_incomplete(&election(3), false));
-            partition.release(LeaderEpoch(3));
-            assert!(!partition.hold_if_incomplete(&election(4), false));
-        }
     }
 
     #[test]
