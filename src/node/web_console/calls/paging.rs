@@ -88,19 +88,20 @@ impl Page {
             let began = clock::now();
             let before = self.cursor.clone();
             let is_full = self.read_windows(reader, filter, span).await?;
+            let whole_time = clock::now() - began;
+            // Even the smallest window needs one round of fetches, which can be slow if the leaders
+            // or a remote store are far away. So that does not count against the window.
+            let time = match reader.rounds {
+                0 | 1 => reader.search_time,
+                _ => whole_time,
+            };
             // The span adapts so that a step takes about one `SLICE`: it shrinks after a slow or
-            // overfull window, and grows after a quick one. No window takes less than one round of
-            // fetches, so that counts as quick, even if the leaders or a remote store are far away.
-            let time = clock::now() - began;
-            let is_quick = time < SLICE / 2 || reader.rounds <= 1;
-            span = if time >= WINDOW_TIME {
-                (span / 8).max(1)
-            } else if is_full || (time > 2 * SLICE && !is_quick) {
-                span / 2 + 1
-            } else if is_quick && before != self.cursor {
-                span.saturating_mul(4)
-            } else {
-                span
+            // overfull window, and grows after a quick one.
+            span = match time {
+                _ if whole_time >= WINDOW_TIME => (span / 8).max(1),
+                time if time > 2 * SLICE || is_full => span / 2 + 1,
+                time if time < SLICE / 2 && before != self.cursor => span.saturating_mul(4),
+                _ => span,
             };
             if !self.records.is_empty() || before == self.cursor || clock::now() >= deadline {
                 return Ok(span);

@@ -56,6 +56,8 @@ pub(super) struct Reader<'a> {
     pub(super) times: BTreeMap<i32, [i64; 2]>,
     /// How many rounds of fetches, one from each leader, have brought records in the last read.
     pub(super) rounds: usize,
+    /// The time of the last read without its fetches and pauses.
+    pub(super) search_time: Duration,
     /// The partitions of which the sink has enough.
     satisfied: BTreeSet<i32>,
     admin: Admin,
@@ -88,6 +90,7 @@ impl<'a> Reader<'a> {
             decoder: Decoder::new(&topic, types, Schemas::new(SCHEMAS_MAX)),
             times: BTreeMap::new(),
             rounds: 0,
+            search_time: Duration::ZERO,
             satisfied: BTreeSet::new(),
             admin,
             topic,
@@ -142,6 +145,7 @@ impl<'a> Reader<'a> {
     ) -> Result<(), Failure> {
         self.times.clear();
         self.rounds = 0;
+        self.search_time = Duration::ZERO;
         loop {
             let mut unread =
                 Vec::from_iter(cursor.iter().filter(|it| !it.1.is_empty()).map(|it| *it.0));
@@ -274,6 +278,7 @@ impl<'a> Reader<'a> {
         (filter, deadline): (&Filter, Instant),
         sink: Sink<'_>,
     ) -> Result<Wants, Vec<SchemaId>> {
+        let began = clock::now();
         let mut scan = Scan::new(&self.decoder, filter, deadline);
         let mut wants = Wants::More;
         scan.run(
@@ -297,6 +302,7 @@ impl<'a> Reader<'a> {
             missing,
             ..
         } = scan;
+        self.search_time += clock::now() - began;
         if let Some(times) = times {
             self.times.entry(partition).or_insert(times)[1] = times[1];
         }
