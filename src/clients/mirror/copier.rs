@@ -18,7 +18,9 @@ use crate::side::{POSITIONS_PER_REQUEST, open};
 use barnabas_admin::{Admin, Outcome, Partition};
 use barnabas_base::TopicId;
 use barnabas_base::logging::{error, warn};
-use barnabas_client::{ClientError, Connection, EARLIEST, HostAndPort, Target};
+use barnabas_client::{
+    ClientError, Connection, EARLIEST, HostAndPort, Target, api_versions_request,
+};
 use barnabas_os::clock;
 use barnabas_protocol::error::ErrorCode;
 use barnabas_protocol::mirror::{Append, LinkState, Position};
@@ -36,6 +38,8 @@ const REDUCED_BYTES_MIN: usize = 256 << 10;
 const FETCH_WAIT_MS: i32 = 500;
 /// The pause after a small response. It makes the next one larger, which spares both sides work.
 const LINGER: Duration = Duration::from_millis(50);
+/// The longest time without a request while the limit on the rate makes a reader wait.
+const KEEP_ALIVE: Duration = Duration::from_secs(1);
 /// The pause after a round in which no partition was due.
 const IDLE_PAUSE: Duration = Duration::from_millis(250);
 /// The last version of Fetch with the names of topics.
@@ -85,6 +89,12 @@ pub(crate) async fn copy_from(shared: Arc<Shared>, broker: i32) -> i32 {
         was_small: false,
         reduced: None,
     };
+    // The broker may have restarted since an earlier reader has ended.
+    for topic in shared.copies.lock().topics.values_mut() {
+        let partitions = topic.partitions.iter_mut();
+        let led = partitions.filter(|it| it.source.broker == Some(broker));
+        led.for_each(Progress::begin_again);
+    }
     let mut writers = BTreeMap::new();
     let mut parcels = Vec::new();
     loop {
@@ -319,7 +329,7 @@ impl Reader {
             self.connection.take_if(Connection::is_closed);
             return Vec::new();
         }
-        self.wait_for_turn(may_wait).await;
+        let waited = self.wait_for_turn(may_wait).await;
         let bytes_max = self.response_bytes();
         let request = self
             .session
@@ -332,6 +342,7 @@ impl Reader {
         };
         let sent_ms = clock::wall_ms();
         let exchange = async {
+            waited?;
             let mut connection = self.connect(address).await?;
             let response = connection.call_up_to(&request, newest).await?;
             self.connection = Some(connection);
@@ -439,13 +450,25 @@ impl Reader {
         }
     }
 
-    async fn wait_for_turn(&self, may_linger: bool) {
+    /// Keeps the connection busy during a long pause. If the source or a proxy closed it as idle, the
+    /// partitions would begin again after each pause, and never advance.
+    async fn wait_for_turn(&mut self, may_linger: bool) -> Result<(), ClientError> {
         let paid_at = self.shared.copies.lock().paid_at;
         let owed = paid_at.map(|it| it.saturating_duration_since(clock::now()));
         let linger = (self.was_small && may_linger).then_some(LINGER);
-        if let Some(pause) = owed.max(linger).filter(|it| !it.is_zero()) {
-            clock::sleep(pause).await;
+        let Some(pause) = owed.max(linger).filter(|it| !it.is_zero()) else {
+            return Ok(());
+        };
+        let end = clock::now() + pause;
+        while clock::now() + KEEP_ALIVE < end
+            && let Some(mut connection) = self.connection.take()
+        {
+            clock::sleep(KEEP_ALIVE).await;
+            connection.call(&api_versions_request()).await?;
+            self.connection = Some(connection);
         }
+        clock::sleep_until(end).await;
+        Ok(())
     }
 
     /// Makes all copiers wait until the limit on the rate would have allowed these bytes.

@@ -233,6 +233,19 @@ fn the_rate_is_limited() {
 }
 
 #[test]
+fn a_pause_for_the_rate_may_outlast_the_idle_timeout_of_the_source() {
+    skip_unless_barnabas!();
+    let pair = Pair::start_with(&[("connections.max.idle.ms", "3000")], &[]);
+    let (mut source, mut target) = pair.connect();
+    source.create_topic("t", 1);
+    for _ in 0..2 {
+        source.produce("t", -1, &[&vec![0; 500_000]]);
+    }
+    let _mirror = pair.sites.start("--topics t --max-rate 100KB");
+    wait_for_end(&mut target, "t", 2);
+}
+
+#[test]
 fn a_target_that_takes_only_small_requests_gets_such() {
     skip_unless_barnabas!();
     let pair = Pair::start_with(&[], &[("socket.request.max.bytes", "1500000")]);
