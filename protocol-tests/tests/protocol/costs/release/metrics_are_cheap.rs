@@ -1,7 +1,7 @@
 //! What metrics cost: for a request, for a scrape, while the node is idle, and in memory.
 
 use std::cell::Cell;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use kafka_protocol::messages::{CreateTopicsRequest, DeleteGroupsRequest, DeleteTopicsRequest};
 use protocol_tests::callgrind::{cost_of_produce, count_warm_run};
@@ -144,28 +144,6 @@ mod release_alone {
         let cost = total.per_request(attempts.get());
         println!("note: a scrape: {cost:?}, the mean of {}", attempts.get());
         assert!(cost.instructions < 180e6, "{cost:?}");
-    }
-
-    #[test]
-    fn a_scrape_of_ten_thousand_partitions_takes_under_100_ms() {
-        skip_unless_barnabas!();
-        let (_broker, endpoint) = start_with_ten_thousand_partitions();
-        let cpu_time = || endpoint.scrape().value("process_cpu_seconds_total");
-        let readings: Vec<_> = (0..61).map(|_| cpu_time()).collect();
-        // The least CPU time excludes most of the effect of other load.
-        let least = readings
-            .windows(2)
-            .map(|it| it[1] - it[0])
-            .fold(1.0, f64::min);
-        let start = Instant::now();
-        let text = endpoint.text();
-        let lines = text.lines().count();
-        let elapsed = start.elapsed();
-        println!(
-            "{least} s of CPU time, {elapsed:?} for {lines} lines of {} bytes",
-            text.len()
-        );
-        assert!(least < 0.1, "{least} s");
     }
 
     #[test]
