@@ -39,7 +39,9 @@ fn a_consumer_gets_0_7_times_the_rate_of_a_parallel_download() {
     create_topic(&mut client, topic.name, &topic.options(&TIERED));
     topic.write(&mut client, 0..end + 1);
     topic.wait_for_local_start(&mut client, end);
-    proxy.begin(ALL, Trouble::Delay(Duration::from_millis(50)));
+    // The store, the proxy, the broker and the consumer share the cores of this machine. With a
+    // shorter delay, their CPU time would decide the rate, and not how well the broker reads ahead.
+    proxy.begin(ALL, Trouble::Delay(Duration::from_millis(150)));
 
     // As many requests at once as `remote.log.reader.threads` allows the broker.
     let mut curl = Command::new("curl");
