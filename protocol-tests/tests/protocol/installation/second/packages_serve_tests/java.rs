@@ -292,8 +292,10 @@ mod release_alone {
                     .filter_map(|it| it.strip_prefix(&prefix)?.parse::<u32>().ok()),
             )
         });
-        println!("milliseconds of Barnabas {ours:?}, and of @EmbeddedKafka {embedded:?}");
+        println!("note: milliseconds of Barnabas {ours:?}, and of @EmbeddedKafka {embedded:?}");
         let [ours, embedded] = [ours, embedded].map(|it| it[1..6].iter().sum::<u32>());
-        assert!(10 * ours <= embedded);
+        // The ratio is about 8, but the two are measured one after the other, on a machine whose
+        // speed can change by a factor of two.
+        assert!(4 * ours <= embedded, "{ours} and {embedded} ms");
     }
 }
