@@ -274,27 +274,6 @@ mod release_alone {
     use super::*;
 
     #[test]
-    fn measured_moves_take_the_time_that_their_rate_implies() {
-        let mut misses = Vec::new();
-        for (other, paths) in [(Barnabas, &[(1, 2)][..]), (ApacheKafka, &[(1, 2), (2, 1)])] {
-            let cluster = start_pair(other);
-            for (path, sides) in paths
-                .iter()
-                .flat_map(|it| [LEADER, FOLLOWER, BOTH].map(|s| (*it, s)))
-            {
-                let share = time_move(&cluster, path, sides, 15);
-                let [from, to] = [path.0, path.1].map(|id| cluster.node(id).kind());
-                println!(
-                    "{from:?} to {to:?}, {sides:?}: {:.0} % of the time",
-                    100.0 * share
-                );
-                misses.extend(Some(share).filter(|it| !(0.8..=1.2).contains(it)));
-            }
-        }
-        assert!(misses.is_empty(), "{misses:?}");
-    }
-
-    #[test]
     fn measured_moves_at_most_double_the_p99_of_other_producers() {
         const FAST_RATE: u64 = 5_000_000;
         let cluster = Cluster::start_three_brokers(PATIENT);
@@ -328,5 +307,30 @@ mod release_alone {
         });
         println!("p50 and p99 without a move: {before:?}, with a move: {during:?}");
         assert!(during[1] <= 2 * before[1]);
+    }
+}
+
+mod long {
+    use super::*;
+
+    #[test]
+    fn measured_moves_take_the_time_that_their_rate_implies() {
+        let mut misses = Vec::new();
+        for (other, paths) in [(Barnabas, &[(1, 2)][..]), (ApacheKafka, &[(1, 2), (2, 1)])] {
+            let cluster = start_pair(other);
+            for (path, sides) in paths
+                .iter()
+                .flat_map(|it| [LEADER, FOLLOWER, BOTH].map(|s| (*it, s)))
+            {
+                let share = time_move(&cluster, path, sides, 15);
+                let [from, to] = [path.0, path.1].map(|id| cluster.node(id).kind());
+                println!(
+                    "{from:?} to {to:?}, {sides:?}: {:.0} % of the time",
+                    100.0 * share
+                );
+                misses.extend(Some(share).filter(|it| !(0.8..=1.2).contains(it)));
+            }
+        }
+        assert!(misses.is_empty(), "{misses:?}");
     }
 }

@@ -126,6 +126,10 @@ mod release {
     fn ten_thousand_pairs_of_avro_do() {
         compare_avro_pairs(10_000);
     }
+}
+
+mod long {
+    use super::*;
 
     #[test]
     fn all_public_files_are() {

@@ -273,14 +273,6 @@ mod release_alone {
     use super::*;
 
     #[test]
-    fn an_application_passes_200_tests_beside_two_busy_processes() {
-        skip_unless_barnabas!();
-        let project = project();
-        let _busy = project.keep_two_cores_busy();
-        check_spring_application(&project, 200);
-    }
-
-    #[test]
     fn the_first_record_comes_sooner_than_with_embedded_kafka() {
         skip_unless_barnabas!();
         let output = project().run(&junit("spring", "-c FirstRecordTest"));
@@ -297,5 +289,17 @@ mod release_alone {
         // The ratio is about 8, but the two are measured one after the other, on a machine whose
         // speed can change by a factor of two.
         assert!(4 * ours <= embedded, "{ours} and {embedded} ms");
+    }
+}
+
+mod long {
+    use super::*;
+
+    #[test]
+    fn an_application_passes_200_tests_beside_two_busy_processes() {
+        skip_unless_barnabas!();
+        let project = project();
+        let _busy = project.keep_two_cores_busy();
+        check_spring_application(&project, 200);
     }
 }

@@ -130,14 +130,6 @@ mod release_alone {
     use super::*;
 
     #[test]
-    fn an_application_passes_200_tests_beside_two_busy_processes() {
-        skip_unless_barnabas!();
-        let project = project();
-        let _busy = project.keep_two_cores_busy();
-        check_python_application(&project, 200);
-    }
-
-    #[test]
     fn a_thousand_starts_succeed() {
         skip_unless_barnabas!();
         let project = project();
@@ -146,5 +138,17 @@ mod release_alone {
             " 1 passed",
         );
         assert_eq!(project.files_of_clusters(), 0);
+    }
+}
+
+mod long {
+    use super::*;
+
+    #[test]
+    fn an_application_passes_200_tests_beside_two_busy_processes() {
+        skip_unless_barnabas!();
+        let project = project();
+        let _busy = project.keep_two_cores_busy();
+        check_python_application(&project, 200);
     }
 }
