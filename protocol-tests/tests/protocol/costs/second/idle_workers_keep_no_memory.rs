@@ -44,15 +44,16 @@ mod release {
 
     use super::*;
 
+    /// It needs between 80 and 160 KiB: its stack, and the pages that the allocator keeps for it.
     #[test]
-    fn many_idle_workers_need_at_most_twice_the_memory_of_two() {
+    fn a_further_idle_worker_needs_at_most_200_kib() {
         skip_unless_barnabas!();
         let nodes = [2, 64].map(node_after_a_burst);
         // The threads for blocking jobs end after ten seconds.
         pause(Duration::from_secs(12));
         let bytes = || nodes.each_ref().map(Broker::anonymous_bytes);
         let fitting = poll(LIMIT / 6, || {
-            Some(bytes()).filter(|[two, many]| *many <= 2 * two)
+            Some(bytes()).filter(|[two, many]| *many <= two + 62 * (200 << 10))
         });
         println!("anonymous bytes with 2 and 64 workers: {:?}", bytes());
         assert!(fitting.is_some());
