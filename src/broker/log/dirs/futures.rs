@@ -28,6 +28,15 @@ pub struct ReplacedLog {
     pub previous: (Arc<LogDir>, Result<DeletedDir, Fault>),
 }
 
+impl LogHandle {
+    /// Renames the log to `-delete` and syncs that; the caller removes the directory.
+    pub fn delete_durably(&self) -> Result<DeletedDir, Fault> {
+        let deleted = self.dir.delete(&mut self.log.lock())?;
+        self.dir.sync()?;
+        Ok(deleted)
+    }
+}
+
 impl LogDirs {
     /// The future log of a partition, if it is being moved.
     pub fn future_log(&self, partition: &TopicPartition) -> Option<LogHandle> {
@@ -45,7 +54,8 @@ impl LogDirs {
         Ok(LogHandle::register(log, dir, new.topic_id, &self.futures))
     }
 
-    /// Opens a future log that was left by the previous process.
+    /// Opens a future log that was left by the previous process. A partition can have several, so
+    /// none is used before [`Self::resume_future`] or [`Self::adopt_future`].
     pub fn open_future(
         &self,
         partition_dir: &PartitionDir,
@@ -54,19 +64,21 @@ impl LogDirs {
         now_ms: i64,
     ) -> Result<LogHandle, Fault> {
         let log = dir.open_log(partition_dir, config, now_ms, &mut |_| ())?;
-        let topic_id = partition_dir.topic_id;
-        Ok(LogHandle::register(log, dir, topic_id, &self.futures))
+        Ok(LogHandle::new(log, dir, partition_dir.topic_id))
     }
 
-    /// Cancels a move and renames the future log to `-delete`; the caller removes the directory.
-    /// The rename is durable, so another move can start immediately.
+    /// Makes an opened future log the one to which its partition is being moved.
+    pub fn resume_future(&self, partition: &TopicPartition, copy: LogHandle) {
+        self.futures.write().insert(partition.clone(), copy);
+    }
+
+    /// Cancels a move and deletes its future log, so that another move can start immediately.
     pub fn delete_future(
         &self,
         partition: &TopicPartition,
     ) -> Option<(Arc<LogDir>, Result<DeletedDir, Fault>)> {
         let handle = self.futures.write().remove(partition)?;
-        let deleted = handle.dir.delete(&mut handle.log.lock());
-        let deleted = deleted.and_then(|deleted| handle.dir.sync().map(|()| deleted));
+        let deleted = handle.delete_durably();
         Some((handle.dir, deleted))
     }
 
@@ -75,7 +87,7 @@ impl LogDirs {
         self.futures.write().remove(partition);
     }
 
-    /// Uses a forgotten future log as the log of a partition that has none.
+    /// Uses an opened future log as the log of a partition that has none.
     pub fn adopt_future(
         &self,
         partition: &TopicPartition,

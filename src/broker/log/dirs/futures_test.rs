@@ -94,7 +94,6 @@ fn a_future_log_takes_the_place_of_a_lost_original() {
     let (dirs, mut loaded) = start(&root);
     let (found, new) = loaded.futures.remove(0);
     let copy = dirs.open_future(&found, &new, Arc::default(), NOW).unwrap();
-    dirs.forget_future(&name);
     dirs.adopt_future(&name, &copy).unwrap();
     assert_eq!(read_batches(&dirs.log(&name).unwrap().reader), batches);
     assert!(dirs.close(7).is_empty());

@@ -273,7 +273,10 @@ impl ReplicaManager {
             }
             let Some((topic, registration)) = known.filter(|_| !is_there) else {
                 warn!(partition = %topic_partition, "the future log of this partition is obsolete, deleting it");
-                self.delete_future_log(&topic_partition);
+                match copy.delete_durably() {
+                    Ok(deleted) => self.delete_dir_later(deleted),
+                    Err(fault) => self.take_dir_offline(&dir, fault),
+                }
                 continue;
             };
             if copy.topic_id.is_none()
@@ -283,11 +286,11 @@ impl ReplicaManager {
                 continue;
             }
             if original.is_some() {
+                self.dirs.resume_future(&topic_partition, copy);
                 resumable_moves.push((topic.id, topic_partition));
                 continue;
             }
 
-            self.dirs.forget_future(&topic_partition);
             // The copy can lack records, so it is used only if the original cannot come back.
             if self.dirs.has_offline() || self.dirs.has_damaged(&topic_partition) {
                 continue;
@@ -351,17 +354,8 @@ impl ReplicaManager {
 
     pub(super) fn set_aside_future_log(&self, partition: &TopicPartition, copy: &LogHandle) {
         warn!(%partition, data_at_risk = true, "the future log of this partition may have records that its present log lacks, it is set aside as stray");
-        self.dirs.forget_future(partition);
         if let Err(fault) = copy.dir.mark_stray(&mut copy.log.lock()) {
             error!(%partition, %fault, "cannot set a stray log aside");
-        }
-    }
-
-    fn delete_future_log(&self, topic_partition: &TopicPartition) {
-        match self.dirs.delete_future(topic_partition) {
-            Some((_, Ok(deleted))) => self.delete_dir_later(deleted),
-            Some((dir, Err(fault))) => self.take_dir_offline(&dir, fault),
-            None => {}
         }
     }
 }

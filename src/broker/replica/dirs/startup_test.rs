@@ -311,6 +311,32 @@ fn a_future_log_beside_its_original_is_deleted() {
 }
 
 #[test]
+fn a_move_resumes_although_its_partition_also_has_an_obsolete_future_log() {
+    // The directories are loaded in order, so the obsolete log comes first once, and last once.
+    for (source, target) in [(0, 1), (1, 0)] {
+        let dir = TempDir::in_memory();
+        let node = TestNode::start(dir.path(), None, 0);
+        node.append(3);
+        node.request_move(&node.path(source)).unwrap();
+        node.complete_move();
+        node.request_move(&node.path(target)).unwrap();
+        node.manager.close_logs(7);
+        let registered = node.id(source);
+        drop(node);
+        let other = dir.path().join("other");
+        write_log(other.clone(), (0, 3));
+        let obsolete = paths(dir.path())[source].join(format!("t-0.{:032}-future", 1));
+        Disk.rename(&other.join("t-0"), &obsolete).unwrap();
+
+        let node = TestNode::start(dir.path(), Some(registered), 1);
+        assert!(node.partition().is_moving(), "from {source}");
+        node.complete_move();
+        assert_eq!(node.partition().dir().id(), node.id(target));
+        assert_eq!(node.end(), 3);
+    }
+}
+
+#[test]
 fn an_unassigned_log_is_deleted_only_if_its_topic_is_known_to_be_deleted() {
     for (is_damaged, was_removed, left) in [
         (false, false, &["a/t-0 stray"][..]),
