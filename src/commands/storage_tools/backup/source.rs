@@ -253,8 +253,9 @@ impl<'a> Source<'a> {
             "In the cut of {cut_time}, {fault}. Searching for an older cut that is whole."
         ));
         let message = format!(
-            "the cut of {cut_time} cannot be restored: {fault}.\n\
-             `barnabas restore --allow-loss` loads all that is readable, and names the lost offsets."
+            "the cut of {cut_time} cannot be restored as it is: {fault}.\n\
+             `barnabas restore --allow-loss` loads all that is readable, and names the lost offsets, \
+             if there are any."
         );
         let mut last = fault;
         let older = self.choices().into_iter().filter(|it| *it < failed);
