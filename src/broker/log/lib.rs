@@ -26,6 +26,7 @@
 //! - [`retention_forecast`]: predicts when it removes a record
 //! - [`remote_part`]: keeps its start when the oldest segments move to remote storage
 //! - [`mark`]: the file with the two starts of such a log
+//! - [`lost_tail`]: the file that says that such a log may lack uploaded records
 //! - [`closed_segment`]: describes a segment for its copy there
 //! - [`excerpt`]: batches that have come back from there
 //! - [`record_ages`]: the age that jumps of the clock add to records
@@ -71,6 +72,7 @@ mod large_batches;
 pub mod layout;
 pub mod leader_epochs;
 pub mod log;
+pub mod lost_tail;
 pub mod mark;
 pub mod marker_search;
 mod pipelined_batches;
@@ -102,6 +104,8 @@ mod epoch_file_test;
 mod fuzz_targets_test;
 #[cfg(test)]
 mod log_test;
+#[cfg(test)]
+mod lost_tail_test;
 #[cfg(test)]
 mod remote_part_test;
 #[cfg(test)]

@@ -16,6 +16,7 @@ use super::file_cache::{FileCache, LazyFile};
 use super::flush_state;
 use super::layout::{self, SegmentFile};
 use super::leader_epochs::LeaderEpochs;
+use super::lost_tail::LostTail;
 use super::mark::Mark;
 use super::producers::takeover::Takeover;
 use super::producers::{
@@ -75,6 +76,8 @@ pub struct Log {
     pub(super) takeover: Option<Box<Takeover>>,
     /// Present in a tiered log, whose log start offset can lie below its first local segment.
     pub(super) mark: Option<Mark>,
+    /// Present in a tiered log that may have lost its last records.
+    pub(super) lost_tail: Option<LostTail>,
     /// The segments that were written without a gap between them. Present from the first roll on.
     pub(super) contiguous: Option<ContiguousRange>,
 }

@@ -5,14 +5,14 @@ use std::path::{Path, PathBuf};
 use std::{fs, thread};
 
 use super::closed_segment::ClosedSegment;
-use super::config::{LogConfig, Tiering};
+use super::config::LogConfig;
 use super::excerpt::ExcerptDir;
 use super::layout::{self, SegmentFile};
 use super::log::Log;
 use super::read::{LookupResult, ReadRange};
 use super::testkit::{
-    NOW, append, append_marker, batch, client_append, found_slice, open_crashed, producer_batch,
-    read_batches, reopen, small_segments,
+    self, NOW, append, append_marker, batch, client_append, found_slice, open_crashed,
+    producer_batch, read_batches, reopen, small_segments,
 };
 use barnabas_base::LeaderEpoch;
 use barnabas_os::random::TestRng;
@@ -20,15 +20,8 @@ use barnabas_os::sim_disk::{self, Lack};
 use barnabas_os::testkit::TempDir;
 
 fn tiered() -> LogConfig {
-    let tiering = Tiering {
-        local_retention_ms: 0,
-        local_retention_bytes: -1,
-        copy_lag_ms: 0,
-        copy_lag_bytes: -1,
-        is_read_only: false,
-    };
     LogConfig {
-        tiering: Some(tiering),
+        tiering: testkit::tiered().tiering,
         producer_id_expiration_ms: NOW,
         ..small_segments()
     }

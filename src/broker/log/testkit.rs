@@ -13,7 +13,7 @@ use parking_lot::Mutex;
 use super::clean::cleaner::{
     self, CleanerBuffers, CleaningError, CleaningJob, CleaningSignal, CompactionStats,
 };
-use super::config::LogConfig;
+use super::config::{LogConfig, Tiering};
 use super::contiguous::ContiguousRange;
 use super::dirs::LogDirs;
 use super::dirs::log_dir::{NewLog, NodeIdentity};
@@ -108,6 +108,21 @@ pub(crate) fn reopen(
         ..opening(dir, config)
     };
     recovery::open(options, &mut |_| ()).unwrap()
+}
+
+/// The options of a tiered topic whose segments leave the disk as soon as they are uploaded.
+pub fn tiered() -> LogConfig {
+    let tiering = Tiering {
+        local_retention_ms: 0,
+        local_retention_bytes: -1,
+        copy_lag_ms: 0,
+        copy_lag_bytes: -1,
+        is_read_only: false,
+    };
+    LogConfig {
+        tiering: Some(tiering),
+        ..LogConfig::default()
+    }
 }
 
 /// Opens log directories of node 1.

@@ -48,8 +48,8 @@ struct LogEnd {
     /// as those with which a restored cluster aborts the transactions that were open at its backup.
     of_records: i64,
     last_epoch: Option<LeaderEpoch>,
-    /// Whether its records were all deleted, and its election was clean. Such a log has lost
-    /// nothing, and no longer shows whether it has replaced the segments beyond it.
+    /// Whether its records were all deleted, and nothing suggests that it has lost any. Such a log
+    /// no longer shows whether it has replaced the segments beyond it.
     is_emptied: bool,
 }
 
@@ -73,8 +73,9 @@ impl LogEnd {
         let is_unclean = image
             .partition_by_id(topic, index)
             .is_some_and(|it| it.recovery == LeaderRecovery::Recovering);
+        let is_complete = !is_unclean && !partition.may_have_lost_tail();
         Ok(Self {
-            is_emptied: last_epoch.is_none() && of_records > 0 && !is_unclean,
+            is_emptied: last_epoch.is_none() && of_records > 0 && is_complete,
             offset,
             of_records,
             last_epoch,

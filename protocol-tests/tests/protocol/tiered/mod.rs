@@ -2,6 +2,7 @@
 
 mod a_copy_of_a_cluster_only_reads;
 mod a_moved_cluster_spares_its_original;
+mod a_short_log_reuses_no_offsets;
 mod a_tiered_topic_reads_like_a_local_one;
 mod backup;
 mod mirrored_topics_are_tiered;

@@ -4,6 +4,7 @@ use bytes::Bytes;
 use kafka_protocol::messages::ListOffsetsResponse;
 use kafka_protocol::messages::fetch_response::PartitionData;
 use kafka_protocol::messages::{FetchRequest, ListOffsetsRequest};
+use protocol_tests::cluster::Cluster;
 use protocol_tests::wait::{LIMIT, poll, wait_until};
 use protocol_tests::wire::{Connection, fetch, frame, list_offsets};
 
@@ -79,4 +80,14 @@ pub(super) fn wait_for_offset(client: &mut Connection, timestamp: i64, offset: i
         offset_of(client, timestamp) >= offset
     });
     assert_eq!(offset_of(client, timestamp), offset, "at {timestamp}");
+}
+
+/// The first end offset that a broker reports as the leader of `t`.
+#[track_caller]
+pub(super) fn first_reported_end(cluster: &Cluster, id: i32) -> i64 {
+    cluster.wait_for("the broker leads", || {
+        let response = cluster.try_call(id, 7, &list_offsets("t", 0, -1))?;
+        let row = &response.topics[0].partitions[0];
+        (row.error_code == 0).then_some(row.offset)
+    })
 }

@@ -27,6 +27,15 @@ const QUICK_ROUNDS: &[(&str, &str)] = &[
     ("log.segment.delete.delay.ms", "0"),
 ];
 
+pub(super) const LIST_ON_ONE_BROKER: &[(&str, &str)] = &[
+    (
+        "rlmm.config.remote.log.metadata.topic.replication.factor",
+        "1",
+    ),
+    ("rlmm.config.remote.log.metadata.topic.min.isr", "1"),
+    ("rlmm.config.remote.log.metadata.topic.num.partitions", "1"),
+];
+
 pub(super) struct Store {
     parent: TempDir,
     pub(super) url: String,

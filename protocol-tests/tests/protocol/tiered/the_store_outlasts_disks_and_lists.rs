@@ -17,29 +17,15 @@ use super::numbered::{
     LITTLE_LOCAL, SMALL_SEGMENTS, TIERED, assert_log, create, create_with_remote_part, set_options,
     value, write,
 };
-use super::reads::{EARLIEST_LOCAL, LATEST_TIERED, fetch_some, wait_for_offset};
-use super::store::{Store, command_of, expect_of, let_rounds_pass, stop_rounds};
+use super::reads::{
+    EARLIEST_LOCAL, LATEST_TIERED, fetch_some, first_reported_end, wait_for_offset,
+};
+use super::store::{
+    LIST_ON_ONE_BROKER, Store, command_of, expect_of, let_rounds_pass, stop_rounds,
+};
 
 const GOOD: &[&str] = &["No finished segment is missing"];
 const REBUILD: &str = "quorum rebuild --execute";
-const LIST_ON_ONE_BROKER: &[(&str, &str)] = &[
-    (
-        "rlmm.config.remote.log.metadata.topic.replication.factor",
-        "1",
-    ),
-    ("rlmm.config.remote.log.metadata.topic.min.isr", "1"),
-    ("rlmm.config.remote.log.metadata.topic.num.partitions", "1"),
-];
-
-/// The first end offset that a broker reports as the leader.
-#[track_caller]
-fn first_reported_end(cluster: &Cluster, id: i32) -> i64 {
-    cluster.wait_for("the broker leads", || {
-        let response = cluster.try_call(id, 7, &list_offsets("t", 0, -1))?;
-        let row = &response.topics[0].partitions[0];
-        (row.error_code == 0).then_some(row.offset)
-    })
-}
 
 /// Stops a node, copies its disk, and starts it again.
 fn back_up(node: &mut Broker) -> PathBuf {

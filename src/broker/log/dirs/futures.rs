@@ -87,13 +87,18 @@ impl LogDirs {
         self.futures.write().remove(partition);
     }
 
-    /// Uses an opened future log as the log of a partition that has none.
+    /// Uses an opened future log as the log of a partition that has none. The original may have had
+    /// any number of further records.
     pub fn adopt_future(
         &self,
         partition: &TopicPartition,
         copy: &LogHandle,
     ) -> Result<(), CreateLogError> {
-        let promoted = copy.dir.promote_future_log(&mut copy.log.lock());
+        let mut log = copy.log.lock();
+        // Until the rename, the name of the directory shows that the log may be short.
+        let stored = log.store_lost_tail();
+        let promoted = stored.and_then(|()| copy.dir.promote_future_log(&mut log));
+        drop(log);
         promoted.map_err(|fault| self.creation_error(&copy.dir, fault))?;
         self.logs.write().insert(partition.clone(), copy.clone());
         Ok(())

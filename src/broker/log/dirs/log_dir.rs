@@ -467,7 +467,16 @@ impl LogDir {
             log_start_offset: offsets.map_or(0, |offsets| offsets.log_start),
             now_ms,
         };
-        let log = recovery::open(open, progress)?;
+        let mut log = recovery::open(open, progress)?;
+        let flushed = self.previous_offsets(name).recovery_point;
+        if !partition_dir.is_future && log.log_end_offset() < flushed {
+            // No crash takes flushed records, but a damaged disk or an old copy of the files can.
+            match log.store_lost_tail() {
+                // Only an open log can expire and free the disk.
+                Err(fault) if fault.is_disk_full() => {}
+                stored => stored?,
+            }
+        }
         if !partition_dir.is_future && self.cleaned_to(name) > Some(log.log_end_offset()) {
             // A crash has taken records that the checkpoint of the cleaner covers. New records at
             // these offsets would count as compacted, and a later recovery would accept a hole in

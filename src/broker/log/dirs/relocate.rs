@@ -151,6 +151,9 @@ impl Log {
             copy.advance_log_start_offset(self.log_start_offset())?;
             copy.store_log_start()?;
         }
+        if self.lost_tail().is_some() {
+            copy.store_lost_tail()?;
+        }
         if copy.epochs != self.epochs {
             copy.store_epochs(self.epochs.clone())?;
         }

@@ -49,6 +49,7 @@ use super::flush_state;
 use super::layout::{self, FileName, SegmentFile};
 use super::leader_epochs::LeaderEpochs;
 use super::log::{DirDurability, EpochFile, Log, PendingCreation};
+use super::lost_tail::LostTail;
 use super::mark::Mark;
 use super::producers::snapshot;
 use super::producers::{CompletedTxn, Producers};
@@ -95,6 +96,7 @@ pub(crate) fn open(
         segments: bases,
         snapshots,
         mark,
+        lost_tail,
         contiguous,
         has_stray_segments,
     } = finish_interrupted_changes(&options)?;
@@ -157,6 +159,9 @@ pub(crate) fn open(
     };
     let mut log = build_log(&options, segments, log_start..log_end, epochs);
     log.mark = mark;
+    if let Some(tail) = lost_tail {
+        log.load_lost_tail(tail)?;
+    }
     log.contiguous = contiguous;
     // Apache Kafka or an earlier release may have compacted the log without shrinking the range.
     match log.allow_gaps_below(options.cleaned_offset.min(log_end)) {
@@ -313,6 +318,7 @@ fn build_log(
         pending_creation: None,
         takeover: None,
         mark: None,
+        lost_tail: None,
         contiguous: None,
     }
 }
@@ -323,6 +329,7 @@ struct StoredFiles {
     segments: BTreeSet<i64>,
     snapshots: BTreeSet<i64>,
     mark: Option<Mark>,
+    lost_tail: Option<LostTail>,
     contiguous: Option<ContiguousRange>,
     /// Whether an earlier recovery has left `.stray` files.
     has_stray_segments: bool,
@@ -347,6 +354,8 @@ fn finish_interrupted_changes(options: &LogOpenOptions) -> Result<StoredFiles, F
     }
     let others = files.iter().filter(|(kind, _)| *kind == FileName::Other);
     let mark = others.filter_map(|(_, name)| Mark::parse(name)).max();
+    let tails = files.iter().filter_map(|(_, name)| LostTail::parse(name));
+    let lost_tail = tails.max();
     let ranges = files
         .iter()
         .filter_map(|(_, name)| ContiguousRange::parse(name));
@@ -389,6 +398,7 @@ fn finish_interrupted_changes(options: &LogOpenOptions) -> Result<StoredFiles, F
         segments: bases,
         snapshots,
         mark,
+        lost_tail,
         has_stray_segments,
     })
 }

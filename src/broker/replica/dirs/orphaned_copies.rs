@@ -15,13 +15,6 @@ use barnabas_metadata::image::topics;
 
 const LOGGER: &str = "barnabas::replica::dirs::orphaned_copies";
 
-/// Whether a copy of any length is better than an empty log. That of a tiered partition is not: it
-/// can end before the remote segments, and would give out their offsets again. An empty log waits
-/// for remote storage, also after a restart.
-pub(super) fn may_be_short(config: &LogConfig) -> bool {
-    config.tiering.is_none()
-}
-
 impl ReplicaManager {
     /// The orphaned copy of a replica that cannot copy its log from a leader. Otherwise a new log
     /// is better, because the move may have been stuck on a full disk.
@@ -42,10 +35,8 @@ impl ReplicaManager {
         registration: &topics::Partition,
         config: &Arc<LogConfig>,
     ) -> Result<(), CreateLogError> {
-        match self.needed_copy(key, registration) {
-            Some(copy) if may_be_short(config) => self.adopt_copy(partition, &copy, config)?,
-            Some(copy) => self.set_aside_future_log(partition, &copy),
-            None => {}
+        if let Some(copy) = self.needed_copy(key, registration) {
+            self.adopt_copy(partition, &copy, config)?;
         }
         self.orphaned_copies.lock().remove(&key);
         Ok(())

@@ -7,7 +7,6 @@ use std::sync::atomic::Ordering;
 
 use parking_lot::Mutex;
 
-use super::orphaned_copies::may_be_short;
 use super::recovery_progress::RecoveryProgressLog;
 use crate::changed_partitions::PartitionKey;
 use crate::manager::ReplicaManager;
@@ -298,8 +297,7 @@ impl ReplicaManager {
 
             // The metadata names the new directory only after the copy has nearly caught up. A
             // replica that is known to have lost its log needs no such proof.
-            let is_usable = registered.is_some()
-                || (self.is_known_as_lost(registration) && may_be_short(&config.log));
+            let is_usable = registered.is_some() || self.is_known_as_lost(registration);
             match is_usable.then(|| self.adopt_copy(&topic_partition, &copy, &config.log)) {
                 Some(Ok(())) => {}
                 Some(Err(CreateLogError::DirFailed(failed))) => {
@@ -352,8 +350,8 @@ impl ReplicaManager {
         })
     }
 
-    pub(super) fn set_aside_future_log(&self, partition: &TopicPartition, copy: &LogHandle) {
-        warn!(%partition, data_at_risk = true, "the future log of this partition may have records that its present log lacks, it is set aside as stray");
+    fn set_aside_future_log(&self, partition: &TopicPartition, copy: &LogHandle) {
+        warn!(%partition, data_at_risk = true, "the future log of this partition has records that its present log lacks, it is set aside as stray");
         if let Err(fault) = copy.dir.mark_stray(&mut copy.log.lock()) {
             error!(%partition, %fault, "cannot set a stray log aside");
         }

@@ -103,7 +103,7 @@ fn tiered(image: &MetadataImage) -> Arc<MetadataImage> {
 }
 
 #[test]
-fn a_tiered_replica_leads_with_an_empty_log_and_sets_its_short_future_log_aside() {
+fn a_tiered_replica_knows_that_its_future_log_may_be_short() {
     for is_known_at_start in [false, true] {
         let dir = TempDir::in_memory();
         let [a, b] = stop_during_move(dir.path());
@@ -117,9 +117,10 @@ fn a_tiered_replica_leads_with_an_empty_log_and_sets_its_short_future_log_aside(
         }
         apply(&manager, &tiered(&image(b, &[ME], &[])));
         let dirs = partition_dirs_in(&dir.path().join("b"));
-        assert_eq!(dirs, ["b/t-0", "b/t-0 stray"], "{is_known_at_start}");
+        assert_eq!(dirs, ["b/t-0"], "{is_known_at_start}");
         let replica = manager.partition(TOPIC, 0).unwrap();
-        assert_eq!(replica.reader().log_end_offset(), 0);
+        assert_eq!(replica.reader().log_end_offset(), 3);
+        assert!(replica.may_have_lost_tail(), "{is_known_at_start}");
     }
 }
 

@@ -18,6 +18,7 @@ use crate::manager::ReplicaManager;
 use crate::partition::isr::LeaderAndIsr;
 use crate::partition::{LeaderAppendError, Partition};
 use barnabas_base::LeaderEpoch;
+use barnabas_log::lost_tail::LostTail;
 use barnabas_log::producers::{AppendOrigin, TransactionVerification};
 use barnabas_log::remote_part::History;
 use barnabas_metadata::image::topics::{self, LeaderRecovery};
@@ -38,19 +39,20 @@ pub(crate) struct Hold {
     is_for_rebuild: AtomicBool,
     /// The last epoch that was held for `diverged_leaders.rs`.
     diverged_epoch: AtomicI32,
+    /// The records that the log may have lost before this process opened it.
+    lost_tail: Option<LostTail>,
 }
 
-impl Default for Hold {
-    fn default() -> Self {
+impl Hold {
+    pub(crate) fn new(lost_tail: Option<LostTail>) -> Self {
         Self {
             epoch: AtomicI32::new(NOT_HELD),
             is_for_rebuild: AtomicBool::new(false),
             diverged_epoch: AtomicI32::new(NOT_HELD),
+            lost_tail,
         }
     }
-}
 
-impl Hold {
     pub(crate) fn epoch(&self) -> Option<LeaderEpoch> {
         let epoch = self.epoch.load(Ordering::SeqCst);
         (epoch != NOT_HELD).then_some(LeaderEpoch(epoch))
@@ -78,8 +80,8 @@ impl Partition {
         let lacks_marker = log
             .first_open_txn_offset()
             .is_some_and(|it| log.has_remote_part() && it < log.local_start().0);
-        let is_incomplete =
-            is_unclean || lacks_marker || log.log_start_offset() == log.log_end_offset();
+        let is_empty = log.log_start_offset() == log.log_end_offset();
+        let is_incomplete = is_unclean || lacks_marker || is_empty || self.may_have_lost_tail();
         let is_held = next.leader == self.local_node
             && log.config().tiering.is_some()
             && next.leader_epoch > self.leader_and_isr().leader_epoch.max(LeaderEpoch(0))
@@ -91,6 +93,12 @@ impl Partition {
             self.hold.epoch.store(next.leader_epoch.0, Ordering::SeqCst);
         }
         is_held
+    }
+
+    /// Whether the log may have lost its last records, and has got none since.
+    pub fn may_have_lost_tail(&self) -> bool {
+        let end = self.reader().log_end_offset();
+        self.hold.lost_tail.is_some_and(|it| it.is_at_end(end))
     }
 
     /// Holds a leader that is about to begin its epoch with records beyond the fork of a mirror. The
@@ -267,8 +275,8 @@ mod tests {
     use crate::dirs::moves_test::TestNode;
     use crate::testkit::leader;
     use barnabas_base::{NodeId, PartitionEpoch};
-    use barnabas_log::config::{LogConfig, Tiering};
-    use barnabas_log::testkit::{batch, client_append, producer_batch};
+    use barnabas_log::config::LogConfig;
+    use barnabas_log::testkit::{batch, client_append, producer_batch, tiered};
     use barnabas_metadata::image::brokers::Brokers;
     use barnabas_os::sim_disk::{self, Lack};
     use barnabas_os::testkit::TempDir;
@@ -278,18 +286,7 @@ mod tests {
 
     /// The leader in epoch 0 of a tiered partition without records.
     fn empty(dir: &TempDir) -> Arc<Partition> {
-        let tiering = Tiering {
-            local_retention_ms: -1,
-            local_retention_bytes: -1,
-            copy_lag_ms: 0,
-            copy_lag_bytes: -1,
-            is_read_only: false,
-        };
-        let config = LogConfig {
-            tiering: Some(tiering),
-            ..LogConfig::default()
-        };
-        leader(dir, config)
+        leader(dir, tiered())
     }
 
     fn starting_with(dir: &TempDir, records: &Bytes) -> Arc<Partition> {
