@@ -209,6 +209,7 @@ impl ReplicaManager {
         let deleted = if is_done || is_deleted(other.topic_id) {
             other.dir.delete(&mut log).map(Some)
         } else {
+            warn!(partition = %topic_partition, end = other.reader.log_end_offset(), data_at_risk = true, "the other log may have records that the used one lacks, it is set aside as stray");
             other.dir.mark_stray(&mut log).map(|()| None)
         };
         drop(log);
