@@ -38,6 +38,8 @@ pub struct LogConfig {
     pub retention_bytes: i64,
     /// Set if the topic has `remote.storage.enable`, and this node has a remote store.
     pub tiering: Option<Tiering>,
+    /// `remote.storage.enable`, also on a node that was started without a remote store.
+    pub remote_storage_enable: bool,
     /// `remote.log.delete.on.disable`.
     pub deletes_remote_part: bool,
     /// Whether an append on a full disk may use the reserved space of the log directory. This is
@@ -102,6 +104,7 @@ impl Default for LogConfig {
             retention_resumes_ms: i64::MIN,
             retention_bytes: -1,
             tiering: None,
+            remote_storage_enable: false,
             deletes_remote_part: false,
             uses_reserve: false,
             file_delete_delay_ms: 60_000,

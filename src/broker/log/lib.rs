@@ -72,7 +72,7 @@ mod large_batches;
 pub mod layout;
 pub mod leader_epochs;
 pub mod log;
-pub mod lost_tail;
+mod lost_tail;
 pub mod mark;
 pub mod marker_search;
 mod pipelined_batches;

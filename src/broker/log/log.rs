@@ -440,32 +440,37 @@ impl Log {
         self.with_reserve(|log| log.try_write_batch(header, pieces, marker, now_ms))
     }
 
-    /// Runs `write`, and repeats it after a full disk for as long as reserved space can be released
-    /// for it. A failed write leaves the log unchanged, so repeating it is safe.
+    /// Runs `write`, with the help of the reserve if the appends to this log may use it.
     pub(super) fn with_reserve<T>(
         &mut self,
+        write: impl FnMut(&mut Self) -> Result<T, Fault>,
+    ) -> Result<T, Fault> {
+        self.with_reserve_if(|log| log.config().uses_reserve, write)
+    }
+
+    /// Runs `write`. If the disk is full and `may_use` agrees, it is repeated for as long as a part
+    /// of the reserve, a file that holds disk space for emergencies, can be freed for it. A failed
+    /// write leaves the log unchanged, so repeating it is safe.
+    pub(super) fn with_reserve_if<T>(
+        &mut self,
+        may_use: impl Fn(&Self) -> bool,
         mut write: impl FnMut(&mut Self) -> Result<T, Fault>,
     ) -> Result<T, Fault> {
         let mut spending = Spending::default();
         loop {
             match write(self) {
-                Err(fault) if self.makes_space_for(&fault, &mut spending) => {}
+                Err(fault)
+                    if fault.is_disk_full()
+                        && may_use(self)
+                        && spending.release(&self.reserve_path()) => {}
                 written => return written,
             }
         }
     }
 
-    /// Frees a part of the reserve, a file that holds disk space for emergencies, if `fault` is a
-    /// full disk and this log may use the reserve. Returns whether the write should be repeated.
-    fn makes_space_for(&self, fault: &Fault, spending: &mut Spending) -> bool {
-        fault.is_disk_full()
-            && self.config().uses_reserve
-            && spending.release(
-                &self
-                    .dir
-                    .with_file_name(layout::REMOTE_CACHE_DIR)
-                    .join(layout::RESERVE),
-            )
+    fn reserve_path(&self) -> PathBuf {
+        let cache_dir = self.dir.with_file_name(layout::REMOTE_CACHE_DIR);
+        cache_dir.join(layout::RESERVE)
     }
 
     /// Makes one attempt to write a batch, whose bytes are the concatenation of `pieces`. Returns

@@ -42,7 +42,7 @@ fn log_of(dirs: &LogDirs) -> LogHandle {
 }
 
 fn has_lost_tail(dirs: &LogDirs) -> bool {
-    log_of(dirs).log.lock().lost_tail().is_some()
+    log_of(dirs).log.lock().may_have_lost_tail()
 }
 
 /// Leaves a log in `a` with two flushed segments of three records each.

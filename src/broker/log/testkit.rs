@@ -121,6 +121,7 @@ pub fn tiered() -> LogConfig {
     };
     LogConfig {
         tiering: Some(tiering),
+        remote_storage_enable: true,
         ..LogConfig::default()
     }
 }

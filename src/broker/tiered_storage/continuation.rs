@@ -8,6 +8,7 @@
 //! A *rebuild* is the creation of a new metadata quorum after the old one was lost. The *history*
 //! of a remote segment has the log start offset, leader epochs and producer state at its end.
 
+use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -51,6 +52,8 @@ struct LogEnd {
     /// Whether its records were all deleted, and nothing suggests that it has lost any. Such a log
     /// no longer shows whether it has replaced the segments beyond it.
     is_emptied: bool,
+    /// Whether a start has found a sign that its last records are lost.
+    may_have_lost_tail: bool,
 }
 
 impl LogEnd {
@@ -73,14 +76,21 @@ impl LogEnd {
         let is_unclean = image
             .partition_by_id(topic, index)
             .is_some_and(|it| it.recovery == LeaderRecovery::Recovering);
-        let is_complete = !is_unclean && !partition.may_have_lost_tail();
+        let may_have_lost_tail = partition.may_have_lost_tail().await?;
+        let is_complete = !is_unclean && !may_have_lost_tail;
         Ok(Self {
             is_emptied: last_epoch.is_none() && of_records > 0 && is_complete,
+            may_have_lost_tail,
             offset,
             of_records,
             last_epoch,
         })
     }
+}
+
+/// Whether the store lacks records, which no repetition mends.
+fn lacks_records(fault: &Fault) -> bool {
+    fault.is_loss() || matches!(fault, Fault::Hole(_))
 }
 
 /// Whether a finished remote segment ends after the end of the local log.
@@ -213,6 +223,7 @@ impl TieredStorage {
         } else {
             let complete = || async {
                 self.continue_log(&partition, epoch).await?;
+                partition.forget_lost_tail().await?;
                 self.end_lost_transactions(&partition, epoch).await
             };
             self.retry_while_held(&partition, epoch, complete).await;
@@ -234,7 +245,7 @@ impl TieredStorage {
         while partition.held_epoch() == Some(epoch) {
             match Box::pin(step()).await {
                 Ok(()) => return,
-                Err(fault) if fault.is_loss() || matches!(fault, Fault::Hole(_)) => {
+                Err(fault) if lacks_records(&fault) => {
                     let consequence = "a leader goes on without newer records in remote storage";
                     return self.report(consequence, &partition.name, &fault);
                 }
@@ -320,8 +331,22 @@ impl TieredStorage {
             .list
             .read_for(key, Freshness::After(clock::now()))
             .await?;
-        let listed = listed.with_partition(key, PartitionSegments::clone)?;
-        if !reaches_beyond(&listed, partition) || partition.reader().config().tiering.is_none() {
+        let mut listed = listed.with_partition(key, PartitionSegments::clone)?;
+        if partition.reader().config().tiering.is_none() {
+            return Ok(());
+        }
+        let may_have_lost_records = !partition.leader_and_isr().unclean_elections.is_empty()
+            || partition.may_have_lost_tail().await?;
+        let unlisted = if may_have_lost_records {
+            self.find_unlisted_segments(partition, epoch, &listed)
+                .await?
+        } else {
+            Vec::new()
+        };
+        let needs_adoption = !unlisted.is_empty();
+        let unlisted = unlisted.into_iter().map(|it| (it.id, Arc::new(it)));
+        listed.finished.extend(unlisted);
+        if !reaches_beyond(&listed, partition) {
             return Ok(());
         }
         let end = LogEnd::of(partition, &self.metadata().image).await?;
@@ -347,26 +372,49 @@ impl TieredStorage {
             let epochs = Arc::new(LeaderEpochs::load(history.epochs.iter().copied()));
             let cover = Cover::new(here.map(|it| (it, false)), epochs, history.log_start);
             // Continuing discards the local records, so the store must first prove to have intact
-            // copies of them.
+            // copies of them. A log that has lost its tail continues in any case, as an empty one
+            // would.
             let given_up = log.local_start().0.max(history.log_start)..end.of_records;
-            if !given_up.is_empty() {
-                if let Some(hole) = cover.first_hole(given_up.clone()) {
-                    return Err(Fault::Hole(hole));
+            match self.verify_copies(partition, &cover, given_up).await {
+                Err(fault) if end.may_have_lost_tail && lacks_records(&fault) => {
+                    let consequence = "a leader sets its local records aside";
+                    self.report(consequence, &partition.name, &fault);
+                    partition.set_held_log_aside(epoch, end.offset).await?;
                 }
-                for piece in cover.within(&given_up) {
-                    self.verify_copy(&name_of(partition), &piece.segment)
-                        .await?;
-                }
+                verified => verified?,
             }
             let replicas = &self.links.replicas;
             let to = history.end_offset;
             replicas
                 .continue_held_log(partition, (epoch, end.offset), history)
                 .await?;
-            warn!(partition = %partition.name, from = end.offset, to, "the leader has lacked records that are in remote storage, and continues behind them");
+            warn!(partition = %partition.name, from = end.offset, to, "the leader has lacked records that are in remote storage, and continues after them");
+            if needs_adoption {
+                warn!(partition = %partition.name, "__remote_log_metadata has lost segments that are in the store, so consumers cannot read them until you run `barnabas tiered adopt`");
+            }
             return Ok(());
         }
         Err(failure)
+    }
+
+    /// Succeeds if the store has intact copies of the records at these offsets.
+    async fn verify_copies(
+        &self,
+        partition: &Partition,
+        cover: &Cover,
+        offsets: Range<i64>,
+    ) -> Result<(), Fault> {
+        if offsets.is_empty() {
+            return Ok(());
+        }
+        if let Some(hole) = cover.first_hole(offsets.clone()) {
+            return Err(Fault::Hole(hole));
+        }
+        for piece in cover.within(&offsets) {
+            self.verify_copy(&name_of(partition), &piece.segment)
+                .await?;
+        }
+        Ok(())
     }
 
     /// Appends markers for the open transactions that began in the remote part. They had all ended
@@ -388,11 +436,19 @@ impl TieredStorage {
         self.read_owner().await?;
         let cover = self.cover(partition, Freshness::Loaded).await?;
         let last = start - 1..start;
-        let piece = cover.within(&last).first().ok_or(Fault::Hole(last))?;
-        let (indexes, _) = self
-            .objects
-            .indexes(&name_of(partition), &piece.segment)
-            .await?;
+        let segment = match cover.within(&last).first() {
+            Some(piece) => RemoteSegment::clone(&piece.segment),
+            None => {
+                let listed = PartitionSegments::default();
+                let mut unlisted = self
+                    .find_unlisted_segments(partition, epoch, &listed)
+                    .await?;
+                unlisted.retain(|it| it.offsets.end == start);
+                let newest = unlisted.into_iter().max_by_key(RemoteSegment::last_epoch);
+                newest.ok_or(Fault::Hole(last))?
+            }
+        };
+        let (indexes, _) = self.objects.indexes(&name_of(partition), &segment).await?;
         for it in open {
             let is_aborted = indexes.aborted.iter().any(|aborted| {
                 aborted.producer_id == it.producer_id
@@ -435,6 +491,7 @@ mod tests {
                     of_records: offset,
                     last_epoch,
                     is_emptied: false,
+                    may_have_lost_tail: false,
                 },
                 LeaderEpoch(epoch),
             );
@@ -451,6 +508,7 @@ mod tests {
             of_records: 12,
             last_epoch: None,
             is_emptied: true,
+            may_have_lost_tail: false,
         };
         let count = |epoch| candidates(&listed, emptied, LeaderEpoch(epoch)).len();
         assert_eq!([count(5), count(LeaderEpoch::REBUILD_GAP)], [0, 2]);
@@ -470,6 +528,7 @@ mod tests {
                     of_records: 500,
                     last_epoch,
                     is_emptied: false,
+                    may_have_lost_tail: false,
                 },
                 of_history,
             )

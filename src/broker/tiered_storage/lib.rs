@@ -50,6 +50,7 @@
 //! - `portion`: divides chunks when there are many readers.
 //! - `resume`: lets a new replica skip the remote part.
 //! - `continuation`: lets a leader that lacks remote records continue after them.
+//! - `unlisted`: finds such records in the store if the list has lost them.
 //! - `reversal`: lets a leader give up the remote records beyond the fork of a mirror.
 //! - `backup`: what the backup needs, and the segments that stay for it.
 //! - `limits`: bounds the rates and the number of jobs.
@@ -83,6 +84,7 @@ pub mod stats;
 mod storage;
 pub mod store;
 pub mod trial;
+mod unlisted;
 mod upload;
 mod verification;
 

@@ -1,17 +1,22 @@
 //! The only replica of a partition starts with a log that ends before its remote segments.
 
 use std::fs;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use protocol_tests::cluster::Cluster;
-use protocol_tests::log_dirs::copy_dir;
+use protocol_tests::log_dirs::{
+    checkpoint_offset, copy_dir, files_below, move_replica, other_dir, paths_in,
+    start_with_two_log_dirs, utf8, with_suffix,
+};
 use protocol_tests::topics::delete_records;
-use protocol_tests::wire::{Connection, list_offsets};
+use protocol_tests::transactions::{TransactionVersion, TransactionalProducer};
+use protocol_tests::wait::wait_until;
+use protocol_tests::wire::{Connection, fetch, list_offsets};
 use protocol_tests::{Broker, skip_unless_barnabas};
 
-use super::numbered::{SMALL_SEGMENTS, TIERED, assert_log, create, write};
-use super::reads::{LATEST_TIERED, first_reported_end, wait_for_offset};
-use super::store::{LIST_ON_ONE_BROKER, Store, expect_of, let_rounds_pass};
+use super::numbered::{SMALL_SEGMENTS, TIERED, assert_log, assert_readable, create, write};
+use super::reads::{LATEST_TIERED, fetch_some, first_reported_end, wait_for_offset};
+use super::store::{LIST_ON_ONE_BROKER, Store, URL, expect_of, let_rounds_pass, stop_rounds};
 
 /// The name under which a move has left its copy, when it stalled and its source was then lost.
 const COPY_OF_MOVE: &str = "t-0.0123456789abcdef0123456789abcdef-future";
@@ -117,6 +122,103 @@ fn a_short_log_continues_behind_the_store_although_its_records_were_deleted() {
 }
 
 #[test]
+fn a_loss_is_remembered_after_a_kill_and_a_start_without_the_store() {
+    skip_unless_barnabas!();
+    let store = Store::new();
+    let mut node = store.start_node(&[("replica.high.watermark.checkpoint.interval.ms", "50")]);
+    create(&mut Connection::open(&node), &[]);
+    write(&mut Connection::open(&node), 0..3);
+    node.stop();
+    save_log(&node);
+    node.restart();
+    write_up_to_ten(&mut Connection::open(&node));
+    wait_until("the high watermark is stored", || {
+        checkpoint_offset(&node, "replication-offset-checkpoint", "t") == 10
+    });
+    node.kill();
+    replace_log_by_saved_one(&node, OLD_COPY);
+    node.set_option(URL, "");
+    node.restart();
+    node.stop();
+    assert!(node.log_dir().join("t-0/.lost-from-3").exists());
+
+    node.set_option(URL, &store.url);
+    stop_rounds(&mut node);
+    node.restart();
+    write(&mut Connection::open(&node), 9..10);
+}
+
+/// Moves partition 0 of a topic to a log directory, and waits until it is only there.
+fn move_to(node: &Broker, topic: &str, to: &Path) {
+    assert_eq!(
+        move_replica(&mut Connection::open(node), topic, utf8(to)),
+        0
+    );
+    wait_until("the replica has moved", || {
+        let mut others = [node.log_dir(), other_dir(node)].into_iter();
+        others.all(|it| it == to || !it.join(format!("{topic}-0")).exists())
+    });
+}
+
+/// Replaces a disk that has the only replicas of `t` and of the list.
+fn lose_log_and_list(node: &mut Broker) {
+    let disk = other_dir(node);
+    move_to(node, "t", &disk);
+    move_to(node, "__remote_log_metadata", &disk);
+    node.stop();
+    fs::remove_dir_all(&disk).unwrap();
+    fs::create_dir(&disk).unwrap();
+    // Only the second start accepts the loss of an only replica.
+    node.restart();
+    node.stop();
+    node.restart();
+}
+
+#[test]
+fn a_log_that_is_lost_together_with_its_list_continues_behind_the_store() {
+    skip_unless_barnabas!();
+    let store = Store::new();
+    let mut node = start_with_two_log_dirs(&store.options(LIST_ON_ONE_BROKER));
+    let mut client = Connection::open(&node);
+    create(&mut client, &[]);
+    write(&mut client, 0..3);
+    write_up_to_ten(&mut client);
+    lose_log_and_list(&mut node);
+
+    let mut client = Connection::open(&node);
+    write(&mut client, 9..12);
+    node.wait_for_log("until you run `barnabas tiered adopt`");
+    expect_of(&node, "tiered adopt --execute", 0, &["Adopted 9 segments"]);
+    assert_log(&mut client, 0..12);
+    expect_of(&node, "tiered take-over --execute", 0, &[]);
+    wait_for_offset(&mut client, LATEST_TIERED, 10);
+    expect_of(&node, "tiered compare", 0, &[]);
+}
+
+#[test]
+fn a_transaction_whose_marker_is_lost_together_with_the_list_stays_committed() {
+    skip_unless_barnabas!();
+    let store = Store::new();
+    let mut node = start_with_two_log_dirs(&store.options(LIST_ON_ONE_BROKER));
+    let mut client = Connection::open(&node);
+    create(&mut client, &[]);
+    let mut producer = TransactionalProducer::init(&mut client, "p", TransactionVersion::V1);
+    // The record fills a segment, so its marker is not uploaded with it.
+    producer.send(&mut client, "t", 0, &"x".repeat(900));
+    producer.commit(&mut client);
+    wait_for_offset(&mut client, LATEST_TIERED, 0);
+    move_to(&node, "__transaction_state", &node.log_dir());
+    lose_log_and_list(&mut node);
+
+    let mut client = Connection::open(&node);
+    assert_eq!(client.end_offset("t", 0), 2);
+    expect_of(&node, "tiered adopt --execute", 0, &["Adopted 1 segment"]);
+    let response = fetch_some(&mut client, &fetch("t", 0).with_isolation_level(1));
+    assert_eq!((response.error_code, response.last_stable_offset), (0, 2));
+    assert_eq!(response.aborted_transactions.unwrap_or_default(), []);
+}
+
+#[test]
 fn the_copy_of_a_move_keeps_the_records_that_are_not_in_the_store() {
     skip_unless_barnabas!();
     let store = Store::new();
@@ -130,6 +232,35 @@ fn the_copy_of_a_move_keeps_the_records_that_are_not_in_the_store() {
     replace_log_by_saved_one(&node, COPY_OF_MOVE);
     node.restart();
     let mut client = Connection::open(&node);
+    assert_log(&mut client, 0..10);
+    // The comparison is not repeated at later elections.
+    assert!(!node.log_dir().join("t-0/.lost-from-10").exists());
     write(&mut client, 10..11);
-    assert_log(&mut client, 0..11);
+}
+
+#[test]
+fn a_short_log_sets_its_records_aside_if_their_remote_copy_is_missing() {
+    skip_unless_barnabas!();
+    let store = Store::new();
+    let mut node = store.start_node(&[]);
+    create(&mut Connection::open(&node), &[]);
+    write(&mut Connection::open(&node), 0..3);
+    node.stop();
+    save_log(&node);
+    node.restart();
+    write_up_to_ten(&mut Connection::open(&node));
+    node.stop();
+    replace_log_by_saved_one(&node, COPY_OF_MOVE);
+    let object = store.object(0, ".log");
+    let first_segment = fs::read(&object).unwrap();
+    fs::remove_file(object).unwrap();
+
+    node.restart();
+    let mut client = Connection::open(&node);
+    write(&mut client, 9..11);
+    assert_readable(&mut client, 1..11);
+    let strays = with_suffix(paths_in(&node.log_dir()), "-stray");
+    let kept = files_below(&strays[0]);
+    assert_eq!((strays.len(), kept.len()), (1, 3));
+    assert_eq!(fs::read(&kept[0]).unwrap(), first_segment);
 }

@@ -468,9 +468,11 @@ impl LogDir {
             now_ms,
         };
         let mut log = recovery::open(open, progress)?;
-        let flushed = self.previous_offsets(name).recovery_point;
-        if !partition_dir.is_future && log.log_end_offset() < flushed {
-            // No crash takes flushed records, but a damaged disk or an old copy of the files can.
+        // After a crash, the checkpoint of the high watermark is newer than that of the recovery
+        // point, so it alone may show that a log has lost uploaded records.
+        let previous = self.previous_offsets(name);
+        let former_end = previous.recovery_point.max(previous.high_watermark);
+        if !partition_dir.is_future && log.log_end_offset() < former_end {
             match log.store_lost_tail() {
                 // Only an open log can expire and free the disk.
                 Err(fault) if fault.is_disk_full() => {}

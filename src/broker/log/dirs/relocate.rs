@@ -151,7 +151,7 @@ impl Log {
             copy.advance_log_start_offset(self.log_start_offset())?;
             copy.store_log_start()?;
         }
-        if self.lost_tail().is_some() {
+        if self.may_have_lost_tail() {
             copy.store_lost_tail()?;
         }
         if copy.epochs != self.epochs {

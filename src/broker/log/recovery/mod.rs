@@ -159,9 +159,7 @@ pub(crate) fn open(
     };
     let mut log = build_log(&options, segments, log_start..log_end, epochs);
     log.mark = mark;
-    if let Some(tail) = lost_tail {
-        log.load_lost_tail(tail)?;
-    }
+    log.load_lost_tail(lost_tail)?;
     log.contiguous = contiguous;
     // Apache Kafka or an earlier release may have compacted the log without shrinking the range.
     match log.allow_gaps_below(options.cleaned_offset.min(log_end)) {

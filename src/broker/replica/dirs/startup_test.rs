@@ -120,7 +120,10 @@ fn a_tiered_replica_knows_that_its_future_log_may_be_short() {
         assert_eq!(dirs, ["b/t-0"], "{is_known_at_start}");
         let replica = manager.partition(TOPIC, 0).unwrap();
         assert_eq!(replica.reader().log_end_offset(), 3);
-        assert!(replica.may_have_lost_tail(), "{is_known_at_start}");
+        assert!(
+            replica.with_log(|log| log.may_have_lost_tail()),
+            "{is_known_at_start}"
+        );
     }
 }
 

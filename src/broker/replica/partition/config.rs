@@ -63,6 +63,7 @@ pub(super) fn log_config(topic: &TopicConfig, broker: &BrokerConfig) -> LogConfi
         retention_ms: topic.retention_ms,
         retention_bytes: topic.retention_bytes,
         tiering: tiering(topic, broker),
+        remote_storage_enable: topic.remote_storage_enable,
         deletes_remote_part: topic.remote_log_delete_on_disable,
         uses_reserve: false,
         file_delete_delay_ms: topic.file_delete_delay_ms,

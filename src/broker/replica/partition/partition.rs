@@ -178,7 +178,6 @@ impl Partition {
         log: LogHandle,
         background: Arc<BackgroundWork>,
     ) -> Self {
-        let hold = Hold::new(log.log.lock().lost_tail());
         let reader = log.reader;
         let start = reader.local_start().0;
         let end = reader.log_end_offset();
@@ -197,7 +196,7 @@ impl Partition {
             assigned_dir: Mutex::default(),
             transition: Mutex::default(),
             announced_epoch: AtomicI32::new(i32::MIN),
-            hold,
+            hold: Hold::default(),
             copy_times: Mutex::new(None),
             was_in_sync: AtomicBool::new(false),
             current_move: Mutex::default(),

@@ -18,7 +18,6 @@ use crate::manager::ReplicaManager;
 use crate::partition::isr::LeaderAndIsr;
 use crate::partition::{LeaderAppendError, Partition};
 use barnabas_base::LeaderEpoch;
-use barnabas_log::lost_tail::LostTail;
 use barnabas_log::producers::{AppendOrigin, TransactionVerification};
 use barnabas_log::remote_part::History;
 use barnabas_metadata::image::topics::{self, LeaderRecovery};
@@ -39,20 +38,19 @@ pub(crate) struct Hold {
     is_for_rebuild: AtomicBool,
     /// The last epoch that was held for `diverged_leaders.rs`.
     diverged_epoch: AtomicI32,
-    /// The records that the log may have lost before this process opened it.
-    lost_tail: Option<LostTail>,
 }
 
-impl Hold {
-    pub(crate) fn new(lost_tail: Option<LostTail>) -> Self {
+impl Default for Hold {
+    fn default() -> Self {
         Self {
             epoch: AtomicI32::new(NOT_HELD),
             is_for_rebuild: AtomicBool::new(false),
             diverged_epoch: AtomicI32::new(NOT_HELD),
-            lost_tail,
         }
     }
+}
 
+impl Hold {
     pub(crate) fn epoch(&self) -> Option<LeaderEpoch> {
         let epoch = self.epoch.load(Ordering::SeqCst);
         (epoch != NOT_HELD).then_some(LeaderEpoch(epoch))
@@ -64,6 +62,11 @@ impl Partition {
     /// queues it once it has its role.
     pub(crate) fn hold_if_incomplete(&self, next: &topics::Partition, has_crashed: bool) -> bool {
         let log = self.reader();
+        let begins_to_lead = next.leader == self.local_node
+            && next.leader_epoch > self.leader_and_isr().leader_epoch.max(LeaderEpoch(0));
+        if !begins_to_lead || log.config().tiering.is_none() {
+            return false;
+        }
 
         // After a crash, a replica that syncs every record is elected cleanly. A replica that was
         // started from an old snapshot of its disk looks the same, but may lack records.
@@ -81,11 +84,9 @@ impl Partition {
             .first_open_txn_offset()
             .is_some_and(|it| log.has_remote_part() && it < log.local_start().0);
         let is_empty = log.log_start_offset() == log.log_end_offset();
-        let is_incomplete = is_unclean || lacks_marker || is_empty || self.may_have_lost_tail();
-        let is_held = next.leader == self.local_node
-            && log.config().tiering.is_some()
-            && next.leader_epoch > self.leader_and_isr().leader_epoch.max(LeaderEpoch(0))
-            && (is_incomplete || self.may_be_restored(next.leader_epoch));
+        let is_incomplete =
+            is_unclean || lacks_marker || is_empty || self.with_log(|log| log.may_have_lost_tail());
+        let is_held = is_incomplete || self.may_be_restored(next.leader_epoch);
         if is_held {
             self.hold
                 .is_for_rebuild
@@ -93,12 +94,6 @@ impl Partition {
             self.hold.epoch.store(next.leader_epoch.0, Ordering::SeqCst);
         }
         is_held
-    }
-
-    /// Whether the log may have lost its last records, and has got none since.
-    pub fn may_have_lost_tail(&self) -> bool {
-        let end = self.reader().log_end_offset();
-        self.hold.lost_tail.is_some_and(|it| it.is_at_end(end))
     }
 
     /// Holds a leader that is about to begin its epoch with records beyond the fork of a mirror. The
@@ -173,6 +168,50 @@ impl Partition {
         }
     }
 
+    /// The position of the held leader in `leader_epoch`, for the steps that it shares with a
+    /// follower.
+    fn held_position(&self, leader_epoch: LeaderEpoch, log_end_offset: i64) -> FollowerPosition {
+        FollowerPosition {
+            leader_epoch,
+            log_start_offset: self.reader().log_start_offset(),
+            log_end_offset,
+            last_epoch: self.reader().epoch_at(log_end_offset - 1),
+            bytes_max: 0,
+        }
+    }
+
+    /// Copies the local records of a held leader, whose log ends at `log_end_offset`, to a stray
+    /// directory.
+    pub async fn set_held_log_aside(
+        self: &Arc<Self>,
+        leader_epoch: LeaderEpoch,
+        log_end_offset: i64,
+    ) -> Result<(), PartitionFault> {
+        let position = self.held_position(leader_epoch, log_end_offset);
+        let from = self.reader().local_start().0;
+        let this = self.clone();
+        let copy = move || this.set_tail_aside(&position, from, "remote storage");
+        self.run_blocking_write(copy)
+            .await?
+            .map_err(as_leader_fault)
+    }
+
+    /// Whether a start has found a sign that the log has lost its last records.
+    pub async fn may_have_lost_tail(self: &Arc<Self>) -> Result<bool, PartitionFault> {
+        self.with_log_async(|log| log.may_have_lost_tail()).await
+    }
+
+    /// Records that the log of a held leader lacks nothing that remote storage has.
+    pub async fn forget_lost_tail(self: &Arc<Self>) -> Result<(), PartitionFault> {
+        if !self.with_log_async(|log| log.has_lost_tail_file()).await? {
+            return Ok(());
+        }
+        let this = self.clone();
+        let forget = move || this.write_locked(|mut log| log.forget_lost_tail());
+        let forgotten = self.run_blocking_write(forget).await??;
+        forgotten.map_err(|fault| self.write_failed(fault))
+    }
+
     /// Ends the hold of this epoch, so that the leader begins to serve requests.
     pub fn release(&self, epoch: LeaderEpoch) {
         let order = Ordering::SeqCst;
@@ -224,13 +263,7 @@ impl ReplicaManager {
         (leader_epoch, log_end_offset): (LeaderEpoch, i64),
         truncation: Truncation,
     ) -> Result<(), PartitionFault> {
-        let position = FollowerPosition {
-            leader_epoch,
-            log_start_offset: partition.reader().log_start_offset(),
-            log_end_offset,
-            last_epoch: partition.reader().epoch_at(log_end_offset - 1),
-            bytes_max: 0,
-        };
+        let position = partition.held_position(leader_epoch, log_end_offset);
         let this = self.clone();
         let held = partition.clone();
         let replace = move || this.replace_held_log(&held, &position, &truncation);
@@ -246,11 +279,8 @@ impl ReplicaManager {
         truncation: &Truncation,
     ) -> Result<(), PartitionFault> {
         let epoch = position.leader_epoch;
-        match self.truncate(held, position, truncation) {
-            Ok(()) => {}
-            Err(FollowerFault::Partition(fault)) => return Err(fault),
-            Err(_) => return Err(PartitionFault::NotLeader),
-        }
+        self.truncate(held, position, truncation)
+            .map_err(as_leader_fault)?;
         held.write_locked(|mut log| {
             // On a full disk, the log is empty at its start, and the next attempt goes on from
             // there.
@@ -266,6 +296,13 @@ impl ReplicaManager {
             let started = log.start_leader_epoch(epoch, end);
             started.map_err(|fault| held.write_failed(fault))
         })?
+    }
+}
+
+fn as_leader_fault(fault: FollowerFault) -> PartitionFault {
+    match fault {
+        FollowerFault::Partition(fault) => fault,
+        _ => PartitionFault::NotLeader,
     }
 }
 

@@ -147,9 +147,23 @@ impl Partition {
         position: &FollowerPosition,
         truncation: &Truncation,
     ) -> Result<(), FollowerFault> {
-        if let Some(offset) = truncation.gives_up_from(position.log_end_offset)
-            && let Some(last_epoch) = position.last_epoch
-            && self.may_be_committed(position, offset)
+        match truncation.gives_up_from(position.log_end_offset) {
+            Some(offset) if self.may_be_committed(position, offset) => {
+                self.set_tail_aside(position, offset, "the leader")
+            }
+            Some(_) | None => Ok(()),
+        }
+    }
+
+    /// Copies the records from `offset` on to a stray directory, unless an earlier attempt has done
+    /// that. `lacking` names who does not have them.
+    pub(super) fn set_tail_aside(
+        &self,
+        position: &FollowerPosition,
+        offset: i64,
+        lacking: &str,
+    ) -> Result<(), FollowerFault> {
+        if let Some(last_epoch) = position.last_epoch
             && let wanted = (SavedTail {
                 offsets: offset..position.log_end_offset,
                 last_epoch,
@@ -179,7 +193,7 @@ impl Partition {
                 }
             })?;
             *self.saved_tail.lock() = Some(wanted.into());
-            warn!(partition = %self.name, from = offset, to = position.log_end_offset, dir = %dir.display(), data_at_risk = true, "set records aside that the leader does not have");
+            warn!(partition = %self.name, from = offset, to = position.log_end_offset, dir = %dir.display(), data_at_risk = true, "set records aside that {lacking} does not have");
         }
         Ok(())
     }

@@ -141,6 +141,16 @@ impl SegmentList {
         Some((topic, list_partition_of(key, count)))
     }
 
+    /// Whether the part of the list with the segments of `key` has ever had an election that may
+    /// have lost records. A crash is no such case, because the topic syncs every record.
+    pub(crate) fn may_have_lost_segments_of(&self, key: PartitionKey) -> bool {
+        self.list_partition_for(key).is_some_and(|(topic, index)| {
+            let published = self.metadata.borrow();
+            let partition = published.image.partition_by_id(topic, index);
+            partition.is_some_and(|it| !it.unclean_elections.is_empty())
+        })
+    }
+
     /// Reads the partition of `__remote_log_metadata` that has the segments of `key`. The state is
     /// empty if that topic does not exist.
     pub(crate) async fn read_for(

@@ -5,6 +5,7 @@
 
 mod format;
 
+use std::collections::BTreeSet;
 use std::ops::Range;
 use std::pin::pin;
 use std::sync::Arc;
@@ -18,6 +19,7 @@ use crate::indexes::{self, Indexes};
 use crate::list::record::TopicIdPartitionEntry;
 use crate::list::state::RemoteSegment;
 use crate::store::{COMPLETION_TIMEOUT, Pace, Store, StoreError, StoreResult, Tag};
+use barnabas_base::Uuid;
 use barnabas_log::remote_part::History;
 use barnabas_os::{clock, tasks};
 use barnabas_protocol::records::any_batch::AnyBatches;
@@ -150,6 +152,30 @@ impl Objects {
     pub async fn manifest(&self, key: &str) -> Result<Option<RemoteSegment>, Fault> {
         let bytes = self.get(key, 0..MANIFEST_BYTES_MAX).await?;
         Ok(parse_manifest(key, &bytes))
+    }
+
+    /// The segments of a partition that have an intact manifest and none of the `known` ids.
+    pub(crate) async fn segments_except(
+        &self,
+        partition: &TopicIdPartitionEntry,
+        known: &BTreeSet<Uuid>,
+    ) -> Result<Vec<RemoteSegment>, Fault> {
+        let mut listed = self.list(&folder(partition)).await?;
+        listed.retain(|(key, size)| {
+            let is_unknown = parse_key(key).is_some_and(|it| !known.contains(&it.id));
+            key.ends_with(MANIFEST) && *size > 0 && is_unknown
+        });
+        let reads = listed.into_iter().map(|(key, _)| async move {
+            match self.manifest(&key).await {
+                Err(fault) if fault.is_loss() => Ok(None),
+                read => read,
+            }
+        });
+        let read: Vec<_> = stream::iter(reads)
+            .buffered(MANIFESTS_AT_ONCE)
+            .try_collect()
+            .await?;
+        Ok(read.into_iter().flatten().collect())
     }
 
     /// The key of a manifest of the partition whose segment has, or may have, records from an
