@@ -86,6 +86,18 @@ impl LogEnd {
             last_epoch,
         })
     }
+
+    /// Whether the log may have lost records, and has got none since.
+    fn is_at_loss(self, partition: &Partition) -> bool {
+        let role = partition.leader_and_isr();
+        let is_later = |election: LeaderEpoch| match self.last_epoch {
+            Some(epoch) => epoch < election,
+            // A log whose records were all deleted does not show when it got them.
+            None => self.of_records == 0,
+        };
+        let election = role.unclean_elections.last();
+        self.may_have_lost_tail || election.is_some_and(|it| is_later(it.leader_epoch))
+    }
 }
 
 /// Whether the store lacks records, which no repetition mends.
@@ -335,17 +347,16 @@ impl TieredStorage {
         if partition.reader().config().tiering.is_none() {
             return Ok(());
         }
-        let may_have_lost_records = !partition.leader_and_isr().unclean_elections.is_empty()
-            || partition.may_have_lost_tail().await?;
-        let unlisted = if may_have_lost_records {
-            self.find_unlisted_segments(partition, epoch, &listed)
+        let needs_search = self.may_have_unlisted_segments(partition, &listed)
+            && LogEnd::of(partition, &self.metadata().image)
                 .await?
-        } else {
-            Vec::new()
-        };
-        let needs_adoption = !unlisted.is_empty();
-        let unlisted = unlisted.into_iter().map(|it| (it.id, Arc::new(it)));
-        listed.finished.extend(unlisted);
+                .is_at_loss(partition);
+        if needs_search {
+            let unlisted = self.find_unlisted_segments(partition, epoch).await?;
+            listed
+                .finished
+                .extend(unlisted.into_iter().map(|it| (it.id, Arc::new(it))));
+        }
         if !reaches_beyond(&listed, partition) {
             return Ok(());
         }
@@ -389,8 +400,8 @@ impl TieredStorage {
                 .continue_held_log(partition, (epoch, end.offset), history)
                 .await?;
             warn!(partition = %partition.name, from = end.offset, to, "the leader has lacked records that are in remote storage, and continues after them");
-            if needs_adoption {
-                warn!(partition = %partition.name, "__remote_log_metadata has lost segments that are in the store, so consumers cannot read them until you run `barnabas tiered adopt`");
+            if needs_search {
+                warn!(partition = %partition.name, "__remote_log_metadata has lost segments that are in the store, so consumers cannot read them and followers cannot catch up until you run `barnabas tiered adopt`");
             }
             return Ok(());
         }
@@ -438,15 +449,13 @@ impl TieredStorage {
         let last = start - 1..start;
         let segment = match cover.within(&last).first() {
             Some(piece) => RemoteSegment::clone(&piece.segment),
-            None => {
-                let listed = PartitionSegments::default();
-                let mut unlisted = self
-                    .find_unlisted_segments(partition, epoch, &listed)
-                    .await?;
+            None if self.list.may_have_lost_segments_of(partition.key()) => {
+                let mut unlisted = self.find_unlisted_segments(partition, epoch).await?;
                 unlisted.retain(|it| it.offsets.end == start);
                 let newest = unlisted.into_iter().max_by_key(RemoteSegment::last_epoch);
                 newest.ok_or(Fault::Hole(last))?
             }
+            None => return Err(Fault::Hole(last)),
         };
         let (indexes, _) = self.objects.indexes(&name_of(partition), &segment).await?;
         for it in open {

@@ -193,6 +193,40 @@ fn a_log_that_is_lost_together_with_its_list_continues_behind_the_store() {
     expect_of(&node, "tiered take-over --execute", 0, &[]);
     wait_for_offset(&mut client, LATEST_TIERED, 10);
     expect_of(&node, "tiered compare", 0, &[]);
+
+    // Once the list knows the partition again, a power loss does not make it wait for the store.
+    node.stop();
+    let active = with_suffix(
+        files_below(node.directory()),
+        "t-0/00000000000000000011.log",
+    );
+    fs::write(&active[0], []).unwrap();
+    store.take_away();
+    node.restart();
+    write(&mut Connection::open(&node), 11..12);
+}
+
+#[test]
+fn a_crash_does_not_bring_back_unlisted_segments_that_an_emptied_log_has_replaced() {
+    skip_unless_barnabas!();
+    let store = Store::new();
+    let mut node = start_with_two_log_dirs(&store.options(LIST_ON_ONE_BROKER));
+    let mut client = Connection::open(&node);
+    create(&mut client, &[]);
+    write(&mut client, 0..3);
+    write_up_to_ten(&mut client);
+    // Without its store, the node uses the offsets again.
+    node.set_option(URL, "");
+    lose_log_and_list(&mut node);
+    let mut client = Connection::open(&node);
+    write(&mut client, 0..3);
+    delete_records(&mut client, "t", 3);
+    node.stop();
+    node.set_option(URL, &store.url);
+    node.restart();
+    node.kill();
+    node.restart();
+    write(&mut Connection::open(&node), 3..4);
 }
 
 #[test]

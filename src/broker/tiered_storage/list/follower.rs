@@ -141,13 +141,17 @@ impl SegmentList {
         Some((topic, list_partition_of(key, count)))
     }
 
-    /// Whether the part of the list with the segments of `key` has ever had an election that may
-    /// have lost records. A crash is no such case, because the topic syncs every record.
+    /// Whether the part of the list with the segments of `key` has had an election that may have
+    /// lost records, since the last rebuild of the quorum. A crash is no such case, because the topic
+    /// syncs every record.
     pub(crate) fn may_have_lost_segments_of(&self, key: PartitionKey) -> bool {
         self.list_partition_for(key).is_some_and(|(topic, index)| {
             let published = self.metadata.borrow();
             let partition = published.image.partition_by_id(topic, index);
-            partition.is_some_and(|it| !it.unclean_elections.is_empty())
+            partition.is_some_and(|it| {
+                let last = it.unclean_elections.last();
+                last.is_some_and(|loss| !it.leader_epoch.is_rebuilt_since(loss.leader_epoch))
+            })
         })
     }
 

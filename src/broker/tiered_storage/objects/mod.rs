@@ -5,7 +5,6 @@
 
 mod format;
 
-use std::collections::BTreeSet;
 use std::ops::Range;
 use std::pin::pin;
 use std::sync::Arc;
@@ -19,7 +18,6 @@ use crate::indexes::{self, Indexes};
 use crate::list::record::TopicIdPartitionEntry;
 use crate::list::state::RemoteSegment;
 use crate::store::{COMPLETION_TIMEOUT, Pace, Store, StoreError, StoreResult, Tag};
-use barnabas_base::Uuid;
 use barnabas_log::remote_part::History;
 use barnabas_os::{clock, tasks};
 use barnabas_protocol::records::any_batch::AnyBatches;
@@ -154,17 +152,14 @@ impl Objects {
         Ok(parse_manifest(key, &bytes))
     }
 
-    /// The segments of a partition that have an intact manifest and none of the `known` ids.
-    pub(crate) async fn segments_except(
+    /// The segments of a partition that have an intact manifest.
+    pub(crate) async fn segments_of(
         &self,
         partition: &TopicIdPartitionEntry,
-        known: &BTreeSet<Uuid>,
     ) -> Result<Vec<RemoteSegment>, Fault> {
         let mut listed = self.list(&folder(partition)).await?;
-        listed.retain(|(key, size)| {
-            let is_unknown = parse_key(key).is_some_and(|it| !known.contains(&it.id));
-            key.ends_with(MANIFEST) && *size > 0 && is_unknown
-        });
+        listed
+            .retain(|(key, size)| key.ends_with(MANIFEST) && parse_key(key).is_some() && *size > 0);
         let reads = listed.into_iter().map(|(key, _)| async move {
             match self.manifest(&key).await {
                 Err(fault) if fault.is_loss() => Ok(None),
