@@ -300,9 +300,10 @@ impl ReplicaManager {
 }
 
 fn as_leader_fault(fault: FollowerFault) -> PartitionFault {
-    match fault {
-        FollowerFault::Partition(fault) => fault,
-        _ => PartitionFault::NotLeader,
+    if let FollowerFault::Partition(fault) = fault {
+        fault
+    } else {
+        PartitionFault::NotLeader
     }
 }
 
