@@ -68,9 +68,14 @@ pub fn median(mut samples: Vec<f64>) -> f64 {
     }
 }
 
-/// Prints seven times, and returns their median.
-pub fn median_time(what: &str, measure: impl FnMut() -> Duration) -> Duration {
-    let mut times = Vec::from_iter(std::iter::repeat_with(measure).take(7));
+/// Prints seven times, and returns their median. The samples are a second apart, so that one busy
+/// moment of the machine cannot spoil most of them.
+pub fn median_time(what: &str, mut measure: impl FnMut() -> Duration) -> Duration {
+    let samples = std::iter::repeat_with(|| {
+        pause(Duration::from_secs(1));
+        measure()
+    });
+    let mut times = Vec::from_iter(samples.take(7));
     times.sort();
     println!("note: {what}: {times:.0?}");
     times[times.len() / 2]
