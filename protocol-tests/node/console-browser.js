@@ -39,7 +39,10 @@ async function withTab(use, options = {}) {
   process.exit(status);
 }
 
-/** Finds everything by its role and its name, as a user does. */
+/**
+ * Finds everything by its role and its name, as a user does. The slow actions print a line, because the test that has
+ * started this script gives up after a long silence, and a busy machine needs minutes for a step of many actions.
+ */
 class Tab {
   errors = [];
 
@@ -56,6 +59,7 @@ class Tab {
 
   /** Follows links, one after the other. The first one is that of a section. */
   async open(section, ...names) {
+    console.log(`  opening ${[section, ...names].join(", ")}`);
     await this.page.getByRole("navigation", { name: "Sections" }).getByRole("link", { name: section }).click();
     await this.page.getByRole("heading", { name: section, level: 1 }).waitFor();
     for (const name of names) await this.follow(name);
@@ -66,6 +70,7 @@ class Tab {
   }
 
   press(name, within = this.page) {
+    console.log(`  pressing ${name}`);
     return within.getByRole("button", { name, exact: true }).click();
   }
 
@@ -124,6 +129,7 @@ class Tab {
   /** Fails for serious findings of axe-core in either theme, and for a view that is wider than a narrow window. */
   async audit() {
     const { page } = this;
+    console.log(`  auditing ${page.url()}`);
     const directory = process.env.PROTOCOL_TESTS_SCREENSHOTS;
     if (directory) await page.screenshot({ path: join(directory, `${Date.now()}.png`) });
     if (!(await page.evaluate("'axe' in window"))) await page.evaluate(axe.source);

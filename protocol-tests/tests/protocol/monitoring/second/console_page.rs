@@ -117,7 +117,7 @@ pub(super) fn console_url(cluster: &DevCluster) -> String {
     rest.split(' ').next().unwrap().to_owned()
 }
 
-/// Each step prints a line, so the time limit applies to a step and not to their sum.
+/// Each slow action prints a line, so the time limit applies to an action and not to their sum.
 #[track_caller]
 fn wait_for_steps(browser: &RunningProgram, last: &str) {
     let mut next = 0;
