@@ -67,6 +67,8 @@ pub struct ReplicaManager {
     pub(super) withdrawn_creations: Mutex<HashSet<(TopicId, i32)>>,
     /// Replicas whose log is lost, until the metadata records that.
     pub(super) lost_logs: Mutex<HashMap<(TopicId, i32), TopicPartition>>,
+    /// Only replicas that get a log as soon as the metadata records the loss of their records.
+    pub(super) accepted_losses: Mutex<HashSet<(TopicId, i32)>>,
     /// Replicas for which the startup has found a future log in the directory that the metadata
     /// names.
     pub(super) registered_moves: Mutex<HashSet<(TopicId, i32)>>,
@@ -115,6 +117,7 @@ impl ReplicaManager {
             failed_creations: Mutex::default(),
             withdrawn_creations: Mutex::default(),
             lost_logs: Mutex::default(),
+            accepted_losses: Mutex::default(),
             registered_moves: Mutex::default(),
             orphaned_copies: Mutex::default(),
             offline_partitions: RwLock::default(),

@@ -291,6 +291,7 @@ impl ReplicaManager {
                     partition.schedule_producer_expiry();
                 }
                 self.offline_partitions.write().remove(&key);
+                self.accepted_losses.lock().remove(&key);
                 if self.failed_creations.lock().remove(&key) {
                     info!(partition = %partition.name, "created the log after earlier failures");
                 }
@@ -343,9 +344,10 @@ impl ReplicaManager {
             Some(EMPTY) => {
                 let is_restart =
                     !self.is_loaded.load(Ordering::Acquire) && !self.dirs.has_offline();
+                let is_accepted = is_restart || self.accepted_losses.lock().contains(&key);
                 is_here
                     || self.has_other_leader(registration)
-                    || (is_restart && registration.replicas.len() == 1)
+                    || (is_accepted && registration.replicas.len() == 1)
             }
             // The replica withdrew because its disk was full, possibly before its log had files.
             Some(LOST) => is_here || (registration.has_leader() && !self.dirs.has_offline()),
@@ -361,6 +363,7 @@ impl ReplicaManager {
         self.failed_creations.lock().remove(&key);
         self.registered_moves.lock().remove(&key);
         self.orphaned_copies.lock().remove(&key);
+        self.accepted_losses.lock().remove(&key);
         self.offline_partitions.write().remove(&key)
     }
 

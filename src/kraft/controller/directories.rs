@@ -104,9 +104,17 @@ impl ControllerState {
         if !partition.replicas.contains(&id) {
             return ErrorCode::NotLeaderOrFollower;
         }
-        let change = self.build_partition_change(topic, index, partition, |change| {
+        let mut change = self.build_partition_change(topic, index, partition, |change| {
             change.new_directories.insert(id, directory);
         });
+
+        // Without eligible leader replicas, an only replica stays in the ISR, so its next election
+        // looks clean.
+        let is_lost = directory == EMPTY && partition.replicas == [id];
+        let hides_loss = is_lost && !self.image.features.elr_enabled();
+        if hides_loss && let Some(change) = &mut change {
+            change.unclean_election_timestamp = self.wall_ms;
+        }
         records.extend(change.map(Record::from));
         ErrorCode::None
     }

@@ -284,7 +284,8 @@ impl PartitionChangeBuilder<'_> {
         }
     }
 
-    /// Whether a cancelled reassignment has lost records, and no replica has led since.
+    /// Whether a cancelled reassignment or an only replica has lost records, and no replica has led
+    /// since.
     fn awaits_leader_since_loss(&self) -> bool {
         let last_loss = self.partition.unclean_elections.last();
         !self.partition.has_leader()

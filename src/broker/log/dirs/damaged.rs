@@ -140,6 +140,13 @@ impl LogDirs {
         })
     }
 
+    /// Whether a log ends before an offset that the checkpoints of the previous process have.
+    pub fn ends_before_checkpoint(&self, partition: &TopicPartition) -> bool {
+        self.log(partition).is_some_and(|log| {
+            log.reader.log_end_offset() < log.dir.previous_offsets(partition).reached()
+        })
+    }
+
     /// Makes checkpoints keep the offsets that the previous process stored for a missing log.
     pub fn keep_offsets_of_lost_log(&self, partition: &TopicPartition) {
         for dir in self.dirs() {

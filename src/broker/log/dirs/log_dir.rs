@@ -79,6 +79,14 @@ pub(super) struct CheckpointedOffsets {
     pub(super) high_watermark: i64,
 }
 
+impl CheckpointedOffsets {
+    /// An offset that the log has reached. After a crash, the checkpoint of the high watermark is
+    /// newer than that of the recovery point.
+    pub(super) fn reached(self) -> i64 {
+        self.recovery_point.max(self.high_watermark)
+    }
+}
+
 /// The offsets of an open log that its checkpoints must not exceed.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct OffsetLimits {
@@ -238,8 +246,7 @@ impl LogDir {
 
     /// Whether the checkpoints of the previous process show that a log here had records.
     pub fn has_checkpointed_records(&self, partition: &TopicPartition) -> bool {
-        let offsets = self.previous_offsets(partition);
-        offsets.recovery_point > 0 || offsets.high_watermark > 0
+        self.previous_offsets(partition).reached() > 0
     }
 
     /// Renames a partition directory to `-delete` if somebody has removed its segment files, so
@@ -468,10 +475,7 @@ impl LogDir {
             now_ms,
         };
         let mut log = recovery::open(open, progress)?;
-        // After a crash, the checkpoint of the high watermark is newer than that of the recovery
-        // point, so it alone may show that a log has lost uploaded records.
-        let previous = self.previous_offsets(name);
-        let former_end = previous.recovery_point.max(previous.high_watermark);
+        let former_end = self.previous_offsets(name).reached();
         if !partition_dir.is_future && log.log_end_offset() < former_end {
             match log.store_lost_tail() {
                 // Only an open log can expire and free the disk.

@@ -16,6 +16,10 @@
 //! leader replicas (ELR). It then copies the log as an *eligible copy*, which stays [`EMPTY`] in
 //! the metadata until it has left the ELR.
 //!
+//! An only replica on a disk that stays goes on without its records, as in Kafka. If tiered storage
+//! depends on it, it takes the same way, but gets its log back at once. The unclean election that
+//! follows is how the leaders of tiered partitions learn that they must search the store.
+//!
 //! `EMPTY` is a reserved directory id. In the metadata, it states that a replica has lost its log.
 
 use std::collections::HashSet;
@@ -29,6 +33,7 @@ use barnabas_base::{DirectoryId, TopicPartition};
 use barnabas_metadata::image::MetadataImage;
 use barnabas_metadata::image::brokers::{EMPTY, LOST};
 use barnabas_metadata::image::topics;
+use barnabas_metadata::names::REMOTE_LOG_METADATA_TOPIC;
 use barnabas_metadata::version::MetadataVersion;
 use barnabas_metadata::view::AssignedPartition;
 
@@ -89,14 +94,23 @@ impl ReplicaManager {
             } else if self.dirs.has_lost_all_segments(&name) {
                 warn!(partition = %name, data_at_risk = true, "the segments of the only replica are missing, the partition continues without its records");
             }
+            let key = (topic.id, index);
+            let directory = registration.directory(self.node);
+            let is_segment_list = &*topic.name == REMOTE_LOG_METADATA_TOPIC;
+            let is_short_list =
+                is_segment_list && is_only_replica && self.dirs.ends_before_checkpoint(&name);
+            if is_short_list && directory != Some(EMPTY) {
+                warn!(partition = %name, data_at_risk = true, "the log of the only replica has lost its last records, the partition continues without them");
+                self.report_accepted_loss(key, name);
+                continue;
+            }
             if self.dirs.log(&name).is_some() || self.dirs.has_damaged(&name) {
                 continue;
             }
-            if is_only_replica && self.may_have_offline_original((topic.id, index)) {
+            if is_only_replica && self.may_have_offline_original(key) {
                 continue;
             }
-            let directory = registration.directory(self.node);
-            if directory == Some(EMPTY) && is_only_replica {
+            if directory == Some(EMPTY) && is_only_replica && !self.dirs.has_offline() {
                 warn!(partition = %name, data_at_risk = true, "the log of the only replica is still missing after a restart, the partition continues without its records");
             }
             let is_disk_gone = directory.is_some_and(|id| self.is_replaced_dir(id));
@@ -109,12 +123,14 @@ impl ReplicaManager {
                 // replaced disk by its new directory id, but a removed log has to be reported.
                 if is_removed {
                     warn!(partition = %name, "the log of a replica is missing, it is copied from the leader");
-                    self.report_lost_log((topic.id, index), name);
+                    self.report_lost_log(key, name);
                 }
             } else if is_only_replica && directory.is_some_and(|id| self.is_usable_dir(id)) {
-                let copy = self.needed_copy((topic.id, index), registration);
-                if copy.is_none() {
+                if self.needed_copy(key, registration).is_none() {
                     warn!(partition = %name, data_at_risk = true, "the log of the only replica is missing, the partition continues without its records");
+                }
+                if is_segment_list || image.is_tiered(&topic.name) {
+                    self.report_accepted_loss(key, name);
                 }
             } else {
                 error!(
@@ -123,9 +139,15 @@ impl ReplicaManager {
                      elected, put the log back and restart the node, or accept the loss of records \
                      with `barnabas leader-election --election-type unclean`"
                 );
-                self.report_lost_log((topic.id, index), name);
+                self.report_lost_log(key, name);
             }
         }
+    }
+
+    /// Like [`Self::report_lost_log`], for an only replica that goes on after the report.
+    fn report_accepted_loss(&self, key: PartitionKey, name: TopicPartition) {
+        self.accepted_losses.lock().insert(key);
+        self.report_lost_log(key, name);
     }
 
     /// Registers a log as lost, and queues its report to the controller.
