@@ -14,12 +14,11 @@ use std::time::Duration;
 
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
-use tokio::sync::Semaphore;
 
 use crate::cover::Cover;
 use crate::fault::Fault;
 use crate::list::follower::Freshness;
-use crate::list::state::{PartitionSegments, RemoteSegment};
+use crate::list::state::{PartitionSegments, RemoteSegment, Segments};
 use crate::storage::{TieredStorage, name_of};
 use barnabas_base::logging::{info, warn};
 use barnabas_base::{LeaderEpoch, ProducerId};
@@ -39,7 +38,6 @@ const RETRY_DELAY_MAX: Duration = Duration::from_secs(1);
 /// How long a leader waits for `__remote_log_metadata` before it searches the store instead, which
 /// takes a request for each segment.
 const WAIT_FOR_LIST: Duration = Duration::from_secs(10);
-const SEARCHES_AT_ONCE: usize = 8;
 
 /// Where the log of a leader ends, for the comparison with its remote segments.
 #[derive(Clone, Copy)]
@@ -87,7 +85,8 @@ impl LogEnd {
         })
     }
 
-    /// Whether the log may have lost records, and has got none since.
+    /// Whether the log may have lost records, and has got none since. A loss before a rebuild does
+    /// not count, since a restore to an earlier time records one for what it gives up.
     fn is_at_loss(self, partition: &Partition) -> bool {
         let role = partition.leader_and_isr();
         let is_later = |election: LeaderEpoch| match self.last_epoch {
@@ -95,8 +94,9 @@ impl LogEnd {
             // A log whose records were all deleted does not show when it got them.
             None => self.of_records == 0,
         };
-        let election = role.unclean_elections.last();
-        self.may_have_lost_tail || election.is_some_and(|it| is_later(it.leader_epoch))
+        let election = role.unclean_elections.last().map(|it| it.leader_epoch);
+        let election = election.filter(|it| !role.leader_epoch.is_rebuilt_since(*it));
+        self.may_have_lost_tail || election.is_some_and(is_later)
     }
 }
 
@@ -197,23 +197,21 @@ impl TieredStorage {
 
     /// Runs for ever, and starts `continue_or_release` for each leader that becomes held.
     pub(crate) async fn continue_held_logs(&self) {
-        let searches = Semaphore::new(SEARCHES_AT_ONCE);
         let mut running = FuturesUnordered::new();
         loop {
             tokio::select! {
                 biased;
                 Some(()) = running.next() => {}
                 held = self.links.replicas.next_held_leaders() => {
-                    let held = held.into_iter();
-                    running.extend(held.map(|it| self.continue_or_release(it, &searches)));
+                    running.extend(held.into_iter().map(|it| self.continue_or_release(it)));
                 }
             }
         }
     }
 
     /// Continues the log after newer remote records if there are any, and then lets the leader
-    /// serve clients. `searches` limits how many leaders search the store at once.
-    async fn continue_or_release(&self, partition: Arc<Partition>, searches: &Semaphore) {
+    /// serve clients.
+    async fn continue_or_release(&self, partition: Arc<Partition>) {
         let Some(epoch) = partition.held_epoch() else {
             return;
         };
@@ -228,7 +226,7 @@ impl TieredStorage {
             && tokio::select! {
                 biased;
                 () = self.retry_while_held(&partition, epoch, || self.read_list_if_needed(&partition, epoch)) => false,
-                true = Box::pin(self.is_complete_by_store(&partition, searches)) => true,
+                true = Box::pin(self.is_complete_by_store(&partition)) => true,
             };
         if is_complete {
             info!(partition = %partition.name, "a leader goes on without the list of segments, because the store has no newer records");
@@ -289,11 +287,11 @@ impl TieredStorage {
     }
 
     /// Whether the store has no record beyond the log, so that none can have been adopted.
-    async fn is_complete_by_store(&self, partition: &Partition, searches: &Semaphore) -> bool {
+    async fn is_complete_by_store(&self, partition: &Partition) -> bool {
         let end = partition.reader().log_end_offset();
         loop {
             clock::sleep(WAIT_FOR_LIST).await;
-            let _turn = searches.acquire().await;
+            let _turn = self.searches.acquire().await;
             let search = async {
                 // All objects seem to be missing while a directory is not mounted.
                 self.read_owner().await?;
@@ -347,16 +345,16 @@ impl TieredStorage {
         if partition.reader().config().tiering.is_none() {
             return Ok(());
         }
-        let needs_search = self.may_have_unlisted_segments(partition, &listed)
+        let needs_search = self.may_lack_last_segments(partition, &listed)
             && LogEnd::of(partition, &self.metadata().image)
                 .await?
                 .is_at_loss(partition);
-        if needs_search {
-            let unlisted = self.find_unlisted_segments(partition, epoch).await?;
-            listed
-                .finished
-                .extend(unlisted.into_iter().map(|it| (it.id, Arc::new(it))));
-        }
+        let unlisted = if needs_search {
+            self.find_unlisted_segments(partition, &listed).await?
+        } else {
+            Segments::new()
+        };
+        listed.finished.extend(unlisted.clone());
         if !reaches_beyond(&listed, partition) {
             return Ok(());
         }
@@ -400,7 +398,7 @@ impl TieredStorage {
                 .continue_held_log(partition, (epoch, end.offset), history)
                 .await?;
             warn!(partition = %partition.name, from = end.offset, to, "the leader has lacked records that are in remote storage, and continues after them");
-            if needs_search {
+            if unlisted.contains_key(&segment.id) {
                 warn!(partition = %partition.name, "__remote_log_metadata has lost segments that are in the store, so consumers cannot read them and followers cannot catch up until you run `barnabas tiered adopt`");
             }
             return Ok(());
@@ -448,11 +446,12 @@ impl TieredStorage {
         let cover = self.cover(partition, Freshness::Loaded).await?;
         let last = start - 1..start;
         let segment = match cover.within(&last).first() {
-            Some(piece) => RemoteSegment::clone(&piece.segment),
-            None if self.list.may_have_lost_segments_of(partition.key()) => {
-                let mut unlisted = self.find_unlisted_segments(partition, epoch).await?;
-                unlisted.retain(|it| it.offsets.end == start);
-                let newest = unlisted.into_iter().max_by_key(RemoteSegment::last_epoch);
+            Some(piece) => piece.segment.clone(),
+            None if self.list.last_loss_ms_for(partition.key()).is_some() => {
+                let listed = self.listed_segments(partition.key()).await?;
+                let unlisted = self.find_unlisted_segments(partition, &listed).await?;
+                let fitting = unlisted.into_values().filter(|it| it.offsets.end == start);
+                let newest = fitting.max_by_key(|it| it.last_epoch());
                 newest.ok_or(Fault::Hole(last))?
             }
             None => return Err(Fault::Hole(last)),

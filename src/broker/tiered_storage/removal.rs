@@ -177,11 +177,6 @@ impl TieredStorage {
             .get_or_init(|| TieredAtStart::of(&self.metadata()))
     }
 
-    async fn listed_segments(&self, key: PartitionKey) -> Result<PartitionSegments, Fault> {
-        let listed = self.list.read_for(key, Freshness::Loaded).await?;
-        listed.with_partition(key, PartitionSegments::clone)
-    }
-
     /// Gives up the abandoned copies of one partition, and deletes the objects that are due.
     async fn remove_objects_of(&self, segments: &PartitionSegments) -> Result<(), Fault> {
         let name = &segments.partition;

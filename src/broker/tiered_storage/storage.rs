@@ -12,7 +12,7 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use parking_lot::Mutex;
-use tokio::sync::{OwnedSemaphorePermit, mpsc, watch};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, watch};
 
 use crate::cache::Cache;
 use crate::cover::Cover;
@@ -24,7 +24,7 @@ use crate::list::record::{
     self, ListRecord, RemoteLogSegmentIdEntry, RemoteLogSegmentMetadataUpdateRecord,
     TopicIdPartitionEntry,
 };
-use crate::list::state::RemoteSegment;
+use crate::list::state::{PartitionSegments, RemoteSegment};
 use crate::list::transport::{REQUEST_TIMEOUT, Transport};
 use crate::objects::Objects;
 use crate::owner::OwnerChecks;
@@ -61,6 +61,7 @@ const DAMAGE_MEMORY: Duration = Duration::from_secs(60);
 const TRANSFER_BUFFERS_MIN: i32 = 5;
 /// A higher limit lets these parts take at most the memory of the node divided by this number.
 const TRANSFER_MEMORY_DIVISOR: usize = 10;
+const SEARCHES_AT_ONCE: usize = 8;
 
 /// What tiered storage needs of its broker.
 pub struct BrokerLinks {
@@ -118,6 +119,8 @@ pub struct TieredStorage {
     /// The partitions that wait to repeat an upload which the store has refused since its last
     /// successful one.
     pub(crate) refused_uploads: Mutex<BTreeSet<PartitionKey>>,
+    /// Limits the leaders that search the store for segments at the same time.
+    pub(crate) searches: Semaphore,
     pub(crate) traffic: Mutex<Traffic>,
     /// When each kind of failure was last logged.
     logged: Mutex<BTreeMap<FailureKind, Instant>>,
@@ -239,6 +242,7 @@ impl TieredStorage {
             copy_rate: Throttler::default(),
             last_proof: tokio::sync::Mutex::default(),
             refused_uploads: Mutex::default(),
+            searches: Semaphore::new(SEARCHES_AT_ONCE),
             traffic: Mutex::default(),
             logged: Mutex::default(),
         })
@@ -449,6 +453,15 @@ impl TieredStorage {
         // may have been committed.
         self.ownership.is_renewal_due.store(true, Ordering::Relaxed);
         appended
+    }
+
+    /// A copy of what this broker has read about a partition in `__remote_log_metadata`.
+    pub(crate) async fn listed_segments(
+        &self,
+        key: PartitionKey,
+    ) -> Result<PartitionSegments, Fault> {
+        let listed = self.list.read_for(key, Freshness::Loaded).await?;
+        listed.with_partition(key, PartitionSegments::clone)
     }
 
     /// Logs a failure. In an outage all partitions fail in each round, so one line stands for all.

@@ -1,45 +1,54 @@
-//! Finds the segments of a partition that are in the store, although `__remote_log_metadata` has
-//! lost its records of them.
+//! Finds the segments of a partition that are in the store, although `__remote_log_metadata`, the
+//! *list*, has lost its records of them.
 //!
 //! One disk can have the only replica of a tiered partition and of its part of that topic. The
 //! leader then continues after these *unlisted* segments, so that their offsets are not used again.
 //! They become readable when the operator adopts them.
+//!
+//! The store is searched only after a recorded loss in the list. Otherwise every election would
+//! depend on the store, and unlisted segments would be those that a restore has given up, or those
+//! of a cluster from which this one was copied.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
 
 use crate::fault::Fault;
 use crate::list::record::Origin;
-use crate::list::state::{PartitionSegments, RemoteSegment};
+use crate::list::state::{PartitionSegments, RemoteSegment, Segments};
 use crate::storage::{TieredStorage, name_of};
-use barnabas_base::LeaderEpoch;
 use barnabas_replica::partition::Partition;
 
 impl TieredStorage {
-    /// Whether the list may have lost all that it knew of a partition. Only then is the store
-    /// searched, so that other elections do not depend on it.
-    pub(crate) fn may_have_unlisted_segments(
+    /// Whether the list may have lost records, and has got no segment of this partition since.
+    pub(crate) fn may_lack_last_segments(
         &self,
         partition: &Partition,
         listed: &PartitionSegments,
     ) -> bool {
-        let is_unknown = listed.all().next().is_none() && listed.deleted_below == 0;
-        is_unknown && self.list.may_have_lost_segments_of(partition.key())
+        let loss_ms = self.list.last_loss_ms_for(partition.key());
+        loss_ms.is_some_and(|loss_ms| listed.finished.values().all(|it| it.started_ms < loss_ms))
     }
 
-    /// The segments in the store after which the leader in `epoch` could continue.
+    /// The segments of a partition in the store that are not among `listed`, and were not deleted
+    /// on purpose.
     pub(crate) async fn find_unlisted_segments(
         &self,
         partition: &Partition,
-        epoch: LeaderEpoch,
-    ) -> Result<Vec<RemoteSegment>, Fault> {
-        let origin = Origin {
+        listed: &PartitionSegments,
+    ) -> Result<Segments, Fault> {
+        let _turn = self.searches.acquire().await;
+        let origin = Some(Origin {
             store: self.read_owner().await?.store_id,
             metadata_offset: 0,
-        };
-        let mut found = self.objects.segments_of(&name_of(partition)).await?;
-
-        // A rebuild of the quorum may be a restore to an earlier time, after which the operator
-        // decides whether the newer segments are kept.
-        found.retain(|it| !epoch.is_rebuilt_since(LeaderEpoch(it.last_epoch())));
-        found.iter_mut().for_each(|it| it.origin = Some(origin));
-        Ok(found)
+        });
+        let known = BTreeSet::from_iter(listed.all().map(|it| it.id));
+        let name = name_of(partition);
+        let found = self.objects.segments_except(&name, &known).await?;
+        let kept = found
+            .into_iter()
+            .filter(|it| it.offsets.end > listed.deleted_below);
+        Ok(kept
+            .map(|it| (it.id, Arc::new(RemoteSegment { origin, ..it })))
+            .collect())
     }
 }

@@ -1,21 +1,17 @@
 //! The only replica of a partition starts with a log that ends before its remote segments.
 
 use std::fs;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 use protocol_tests::cluster::Cluster;
-use protocol_tests::log_dirs::{
-    checkpoint_offset, copy_dir, files_below, move_replica, other_dir, paths_in,
-    start_with_two_log_dirs, utf8, with_suffix,
-};
+use protocol_tests::log_dirs::{checkpoint_offset, copy_dir, files_below, paths_in, with_suffix};
 use protocol_tests::topics::delete_records;
-use protocol_tests::transactions::{TransactionVersion, TransactionalProducer};
 use protocol_tests::wait::wait_until;
-use protocol_tests::wire::{Connection, fetch, list_offsets};
+use protocol_tests::wire::{Connection, list_offsets};
 use protocol_tests::{Broker, skip_unless_barnabas};
 
 use super::numbered::{SMALL_SEGMENTS, TIERED, assert_log, assert_readable, create, write};
-use super::reads::{LATEST_TIERED, fetch_some, first_reported_end, wait_for_offset};
+use super::reads::{LATEST_TIERED, first_reported_end, wait_for_offset};
 use super::store::{LIST_ON_ONE_BROKER, Store, URL, expect_of, let_rounds_pass, stop_rounds};
 
 /// The name under which a move has left its copy, when it stalled and its source was then lost.
@@ -37,7 +33,7 @@ fn replace_log_by_saved_one(stopped: &Broker, name: &str) {
 }
 
 /// Uploads the offsets 3 to 8 of `t`.
-fn write_up_to_ten(client: &mut Connection) {
+pub(super) fn write_up_to_ten(client: &mut Connection) {
     write(client, 3..10);
     wait_for_offset(client, LATEST_TIERED, 8);
 }
@@ -146,110 +142,6 @@ fn a_loss_is_remembered_after_a_kill_and_a_start_without_the_store() {
     stop_rounds(&mut node);
     node.restart();
     write(&mut Connection::open(&node), 9..10);
-}
-
-/// Moves partition 0 of a topic to a log directory, and waits until it is only there.
-fn move_to(node: &Broker, topic: &str, to: &Path) {
-    assert_eq!(
-        move_replica(&mut Connection::open(node), topic, utf8(to)),
-        0
-    );
-    wait_until("the replica has moved", || {
-        let mut others = [node.log_dir(), other_dir(node)].into_iter();
-        others.all(|it| it == to || !it.join(format!("{topic}-0")).exists())
-    });
-}
-
-/// Replaces a disk that has the only replicas of `t` and of the list.
-fn lose_log_and_list(node: &mut Broker) {
-    let disk = other_dir(node);
-    move_to(node, "t", &disk);
-    move_to(node, "__remote_log_metadata", &disk);
-    node.stop();
-    fs::remove_dir_all(&disk).unwrap();
-    fs::create_dir(&disk).unwrap();
-    // Only the second start accepts the loss of an only replica.
-    node.restart();
-    node.stop();
-    node.restart();
-}
-
-#[test]
-fn a_log_that_is_lost_together_with_its_list_continues_behind_the_store() {
-    skip_unless_barnabas!();
-    let store = Store::new();
-    let mut node = start_with_two_log_dirs(&store.options(LIST_ON_ONE_BROKER));
-    let mut client = Connection::open(&node);
-    create(&mut client, &[]);
-    write(&mut client, 0..3);
-    write_up_to_ten(&mut client);
-    lose_log_and_list(&mut node);
-
-    let mut client = Connection::open(&node);
-    write(&mut client, 9..12);
-    node.wait_for_log("until you run `barnabas tiered adopt`");
-    expect_of(&node, "tiered adopt --execute", 0, &["Adopted 9 segments"]);
-    assert_log(&mut client, 0..12);
-    expect_of(&node, "tiered take-over --execute", 0, &[]);
-    wait_for_offset(&mut client, LATEST_TIERED, 10);
-    expect_of(&node, "tiered compare", 0, &[]);
-
-    // Once the list knows the partition again, a power loss does not make it wait for the store.
-    node.stop();
-    let active = with_suffix(
-        files_below(node.directory()),
-        "t-0/00000000000000000011.log",
-    );
-    fs::write(&active[0], []).unwrap();
-    store.take_away();
-    node.restart();
-    write(&mut Connection::open(&node), 11..12);
-}
-
-#[test]
-fn a_crash_does_not_bring_back_unlisted_segments_that_an_emptied_log_has_replaced() {
-    skip_unless_barnabas!();
-    let store = Store::new();
-    let mut node = start_with_two_log_dirs(&store.options(LIST_ON_ONE_BROKER));
-    let mut client = Connection::open(&node);
-    create(&mut client, &[]);
-    write(&mut client, 0..3);
-    write_up_to_ten(&mut client);
-    // Without its store, the node uses the offsets again.
-    node.set_option(URL, "");
-    lose_log_and_list(&mut node);
-    let mut client = Connection::open(&node);
-    write(&mut client, 0..3);
-    delete_records(&mut client, "t", 3);
-    node.stop();
-    node.set_option(URL, &store.url);
-    node.restart();
-    node.kill();
-    node.restart();
-    write(&mut Connection::open(&node), 3..4);
-}
-
-#[test]
-fn a_transaction_whose_marker_is_lost_together_with_the_list_stays_committed() {
-    skip_unless_barnabas!();
-    let store = Store::new();
-    let mut node = start_with_two_log_dirs(&store.options(LIST_ON_ONE_BROKER));
-    let mut client = Connection::open(&node);
-    create(&mut client, &[]);
-    let mut producer = TransactionalProducer::init(&mut client, "p", TransactionVersion::V1);
-    // The record fills a segment, so its marker is not uploaded with it.
-    producer.send(&mut client, "t", 0, &"x".repeat(900));
-    producer.commit(&mut client);
-    wait_for_offset(&mut client, LATEST_TIERED, 0);
-    move_to(&node, "__transaction_state", &node.log_dir());
-    lose_log_and_list(&mut node);
-
-    let mut client = Connection::open(&node);
-    assert_eq!(client.end_offset("t", 0), 2);
-    expect_of(&node, "tiered adopt --execute", 0, &["Adopted 1 segment"]);
-    let response = fetch_some(&mut client, &fetch("t", 0).with_isolation_level(1));
-    assert_eq!((response.error_code, response.last_stable_offset), (0, 2));
-    assert_eq!(response.aborted_transactions.unwrap_or_default(), []);
 }
 
 #[test]

@@ -1,6 +1,7 @@
 //! Tiered storage with a store in a directory.
 
 mod a_copy_of_a_cluster_only_reads;
+mod a_lost_list_reuses_no_offsets;
 mod a_moved_cluster_spares_its_original;
 mod a_short_log_reuses_no_offsets;
 mod a_tiered_topic_reads_like_a_local_one;

@@ -141,17 +141,26 @@ impl SegmentList {
         Some((topic, list_partition_of(key, count)))
     }
 
-    /// Whether the part of the list with the segments of `key` has had an election that may have
-    /// lost records, since the last rebuild of the quorum. A crash is no such case, because the topic
-    /// syncs every record.
-    pub(crate) fn may_have_lost_segments_of(&self, key: PartitionKey) -> bool {
-        self.list_partition_for(key).is_some_and(|(topic, index)| {
-            let published = self.metadata.borrow();
-            let partition = published.image.partition_by_id(topic, index);
-            partition.is_some_and(|it| {
-                let last = it.unclean_elections.last();
-                last.is_some_and(|loss| !it.leader_epoch.is_rebuilt_since(loss.leader_epoch))
-            })
+    /// The time of the last election of a partition of the list that may have lost records, if it
+    /// is after the last rebuild of the quorum. A crash is no such case, because the topic syncs
+    /// every record.
+    fn last_loss_ms(&self, (topic, index): PartitionKey) -> Option<i64> {
+        let published = self.metadata.borrow();
+        let partition = published.image.partition_by_id(topic, index)?;
+        let loss = partition.unclean_elections.last()?;
+        (!partition.leader_epoch.is_rebuilt_since(loss.leader_epoch)).then_some(loss.timestamp)
+    }
+
+    /// [`Self::last_loss_ms`] of the part of the list that has the segments of `key`.
+    pub(crate) fn last_loss_ms_for(&self, key: PartitionKey) -> Option<i64> {
+        self.last_loss_ms(self.list_partition_for(key)?)
+    }
+
+    /// Whether any part of the list has a [`Self::last_loss_ms`].
+    pub(crate) fn may_have_lost_records(&self) -> bool {
+        self.topic().is_some_and(|(topic, count)| {
+            let mut indexes = (0..).take(count);
+            indexes.any(|index| self.last_loss_ms((topic, index)).is_some())
         })
     }
 

@@ -5,6 +5,7 @@
 
 mod format;
 
+use std::collections::BTreeSet;
 use std::ops::Range;
 use std::pin::pin;
 use std::sync::Arc;
@@ -18,6 +19,7 @@ use crate::indexes::{self, Indexes};
 use crate::list::record::TopicIdPartitionEntry;
 use crate::list::state::RemoteSegment;
 use crate::store::{COMPLETION_TIMEOUT, Pace, Store, StoreError, StoreResult, Tag};
+use barnabas_base::Uuid;
 use barnabas_log::remote_part::History;
 use barnabas_os::{clock, tasks};
 use barnabas_protocol::records::any_batch::AnyBatches;
@@ -152,25 +154,43 @@ impl Objects {
         Ok(parse_manifest(key, &bytes))
     }
 
-    /// The segments of a partition that have an intact manifest.
-    pub(crate) async fn segments_of(
+    /// Reads the manifests of a partition, except those of the `known` segments. The segment with
+    /// the highest first offset comes first. Each item has the result of [`Self::manifest`] and the
+    /// key.
+    async fn read_manifests(
         &self,
         partition: &TopicIdPartitionEntry,
-    ) -> Result<Vec<RemoteSegment>, Fault> {
+        known: &BTreeSet<Uuid>,
+    ) -> Result<impl Stream<Item = (Result<Option<RemoteSegment>, Fault>, String)>, Fault> {
         let mut listed = self.list(&folder(partition)).await?;
-        listed
-            .retain(|(key, size)| key.ends_with(MANIFEST) && parse_key(key).is_some() && *size > 0);
-        let reads = listed.into_iter().map(|(key, _)| async move {
-            match self.manifest(&key).await {
-                Err(fault) if fault.is_loss() => Ok(None),
-                read => read,
+        listed.retain(|(key, _)| {
+            key.ends_with(MANIFEST) && parse_key(key).is_some_and(|it| !known.contains(&it.id))
+        });
+        listed.sort_unstable();
+        let reads = listed.into_iter().rev().map(move |(key, size)| async move {
+            match size {
+                0 => (Ok(None), key),
+                _ => (self.manifest(&key).await, key),
             }
         });
-        let read: Vec<_> = stream::iter(reads)
-            .buffered(MANIFESTS_AT_ONCE)
-            .try_collect()
-            .await?;
-        Ok(read.into_iter().flatten().collect())
+        Ok(stream::iter(reads).buffered(MANIFESTS_AT_ONCE))
+    }
+
+    /// The segments of a partition that have an intact manifest, except the `known` ones.
+    pub(crate) async fn segments_except(
+        &self,
+        partition: &TopicIdPartitionEntry,
+        known: &BTreeSet<Uuid>,
+    ) -> Result<Vec<RemoteSegment>, Fault> {
+        let mut reads = pin!(self.read_manifests(partition, known).await?);
+        let mut found = Vec::new();
+        while let Some((read, _)) = reads.next().await {
+            match read {
+                Err(fault) if fault.is_loss() => {}
+                read => found.extend(read?),
+            }
+        }
+        Ok(found)
     }
 
     /// The key of a manifest of the partition whose segment has, or may have, records from an
@@ -180,17 +200,9 @@ impl Objects {
         partition: &TopicIdPartitionEntry,
         offset: i64,
     ) -> Result<Option<String>, Fault> {
-        let mut listed = self.list(&folder(partition)).await?;
-        listed.retain(|(key, _)| key.ends_with(MANIFEST) && parse_key(key).is_some());
-        listed.sort_unstable();
+        let none = BTreeSet::new();
+        let mut reads = pin!(self.read_manifests(partition, &none).await?);
         // The segments of different leaders overlap, so the last one need not end last.
-        let reads = listed.into_iter().rev().map(|(key, size)| async move {
-            match size {
-                0 => (Ok(None), key),
-                _ => (self.manifest(&key).await, key),
-            }
-        });
-        let mut reads = pin!(stream::iter(reads).buffered(MANIFESTS_AT_ONCE));
         let mut is_last = true;
         while let Some((read, key)) = reads.next().await {
             match read {

@@ -313,6 +313,9 @@ impl TieredStorage {
                 return Ok(Some(FormerUse::Segments { store_id }));
             }
         }
+        if let Some(topic_id) = self.list_id().filter(|_| self.list.may_have_lost_records()) {
+            return Ok(Some(FormerUse::LostList { topic_id }));
+        }
         let had_record = self.is_directory() && self.store_id.lock().is_some();
         Ok(had_record.then_some(FormerUse::RecordInDirectory))
     }

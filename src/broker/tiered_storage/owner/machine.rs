@@ -28,6 +28,7 @@ use super::clusters::{Broker, Clusters, Original, Sharing, Wait};
 use super::record::{FencingToken, OWNER_KEY, Owner, Usage};
 use crate::fault::Fault;
 use barnabas_base::{NodeId, TopicId, Uuid};
+use barnabas_metadata::names::REMOTE_LOG_METADATA_TOPIC;
 
 /// Why a cluster only reads from a store that names it, and the way out.
 pub const BEHIND: &str = "it was last written by another cluster with the same id, or by this one after \
@@ -453,6 +454,16 @@ impl Context<'_> {
                     owner.to_json()
                 )))
             }
+            Some(FormerUse::LostList { topic_id }) => {
+                // The id of the former store is lost too. Any other will do, if all brokers name it.
+                let owner = Owner::new(self.cluster_id, topic_id.0, Usage::Unknown);
+                Err(Fault::Owner(format!(
+                    "it lacks the object {OWNER_KEY}, and {REMOTE_LOG_METADATA_TOPIC} may have \
+                     lost the records of segments; correct the URL or mount the directory, or, if \
+                     the objects are lost, create {OWNER_KEY} with the content {}",
+                    owner.to_json()
+                )))
+            }
             Some(FormerUse::RecordInDirectory) => Err(Fault::Owner(format!(
                 "it has lost the object {OWNER_KEY}; mount the directory, or restart this \
                  broker if you have emptied it"
@@ -473,6 +484,8 @@ impl Context<'_> {
 pub(super) enum FormerUse {
     /// `__remote_log_metadata` has a segment that was uploaded to the store with this id.
     Segments { store_id: Uuid },
+    /// `__remote_log_metadata`, which has this id, may have lost all its records of segments.
+    LostList { topic_id: TopicId },
     /// The store is a directory, in which this process has read a record before.
     RecordInDirectory,
 }

@@ -8,7 +8,7 @@ use super::machine::{FormerUse, Goal, Ownership, ReadOnly};
 use super::record::Usage;
 use super::testkit::{At, DAY_MS, FIRST, MOVE_DELAY_MS, World, Writes};
 use crate::fault::Fault;
-use barnabas_base::Uuid;
+use barnabas_base::{TopicId, Uuid};
 
 const OWNER: At = broker_of(FIRST);
 
@@ -244,6 +244,9 @@ fn only_a_writable_broker_claims_a_store_and_only_an_unused_one() {
     let store_id = Uuid::ONE;
     for former_use in [
         FormerUse::Segments { store_id },
+        FormerUse::LostList {
+            topic_id: TopicId(store_id),
+        },
         FormerUse::RecordInDirectory,
     ] {
         assert!(matches!(
