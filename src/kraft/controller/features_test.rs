@@ -1,6 +1,7 @@
 //! Tests of feature levels, and of clusters with an older metadata.version.
 
 use barnabas_base::{DirectoryId, NodeId};
+use barnabas_metadata::image::brokers::EMPTY;
 use barnabas_metadata::image::configs::{Resource, ResourceType};
 use barnabas_metadata::image::features::{ELIGIBLE_LEADER_REPLICAS_VERSION, KRAFT_VERSION};
 use barnabas_metadata::record::Record;
@@ -305,6 +306,41 @@ fn a_partition_without_a_leader_outlasts_the_end_of_eligible_leader_replicas() {
         assert!(!cluster.partition("t", 0).has_leader());
         cluster.start_broker(2, if has_crashed { -1 } else { two.epoch });
         assert_eq!(cluster.partition("t", 0).leader, two.id, "{has_crashed}");
+        cluster.check_reload();
+    }
+}
+
+#[test]
+fn an_only_replica_that_has_lost_its_log_is_elected_uncleanly_with_and_without_elr() {
+    for (at_stop, at_start) in [(0, 0), (0, 1), (1, 0), (1, 1)] {
+        let set_elr = |cluster: &mut TestCluster, level| {
+            let kind = if level == 0 { SafeDowngrade } else { Upgrade };
+            updates(cluster, kind, &[(ELIGIBLE_LEADER_REPLICAS_VERSION, level)]).unwrap();
+        };
+        let (mut cluster, [mut broker]) = cluster_with_brokers([1]);
+        let created = cluster.create_topic(new_topic("t", 1, 1)).unwrap();
+        set_elr(&mut cluster, at_stop);
+        cluster.shut_down(broker);
+        set_elr(&mut cluster, at_start);
+        let registration = cluster.registration(1, broker.epoch);
+        broker.epoch = cluster.send(registration).unwrap();
+        for directory in [EMPTY, directory_id(1)] {
+            let assigned = AssignReplicas {
+                broker_id: broker.id,
+                broker_epoch: broker.epoch,
+                directories: vec![(directory, vec![(created.topic_id, vec![0])])],
+            };
+            cluster.send(assigned).unwrap();
+        }
+        cluster.send_heartbeat(broker);
+
+        let partition = cluster.partition("t", 0);
+        let last_loss = partition.unclean_elections.last();
+        assert_eq!(
+            (partition.leader, last_loss.map(|it| it.leader_epoch)),
+            (broker.id, Some(partition.leader_epoch)),
+            "{at_stop} {at_start}"
+        );
         cluster.check_reload();
     }
 }

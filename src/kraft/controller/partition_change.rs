@@ -450,6 +450,11 @@ impl PartitionChangeBuilder<'_> {
             if lost.is_some_and(|lost| last == [lost]) {
                 last = self.best_last_replica().map_or(last, |id| vec![id]);
             }
+            // A partition that has lost its leader before eligible leader replicas were enabled has
+            // no last leader, and only its ISR shows who may lead.
+            if last.is_empty() && lost.is_some_and(|lost| self.replicas == [lost]) {
+                last.clone_from(&self.replicas);
+            }
             if last != *before {
                 record.last_known_elr = Some(last);
             }
