@@ -6,8 +6,9 @@ use std::path::PathBuf;
 use protocol_tests::cluster::Cluster;
 use protocol_tests::log_dirs::{checkpoint_offset, copy_dir, files_below, paths_in, with_suffix};
 use protocol_tests::topics::delete_records;
+use protocol_tests::transactions::{GROUP, find_coordinator, stable_offset};
 use protocol_tests::wait::wait_until;
-use protocol_tests::wire::{Connection, list_offsets};
+use protocol_tests::wire::{Connection, commit_request, list_offsets};
 use protocol_tests::{Broker, skip_unless_barnabas};
 
 use super::numbered::{SMALL_SEGMENTS, TIERED, assert_log, assert_readable, create, write};
@@ -142,6 +143,34 @@ fn a_loss_is_remembered_after_a_kill_and_a_start_without_the_store() {
     stop_rounds(&mut node);
     node.restart();
     write(&mut Connection::open(&node), 9..10);
+}
+
+#[test]
+fn a_group_beyond_an_old_copy_of_the_files_skips_no_new_record() {
+    skip_unless_barnabas!();
+    let store = Store::new();
+    let mut node = store.start_node(&[("offsets.topic.num.partitions", "1")]);
+    create(&mut Connection::open(&node), &[]);
+    write(&mut Connection::open(&node), 0..3);
+    node.stop();
+    save_log(&node);
+    node.restart();
+    let mut client = Connection::open(&node);
+    write_up_to_ten(&mut client);
+    find_coordinator(&mut client, GROUP, "g");
+    wait_until("the offset is committed", || {
+        let response = client.call(8, &commit_request("g", "t", 10));
+        response.topics[0].partitions[0].error_code == 0
+    });
+    node.stop();
+    replace_log_by_saved_one(&node, OLD_COPY);
+
+    node.restart();
+    let mut client = Connection::open(&node);
+    write(&mut client, 9..12);
+    wait_until("the group goes back to the first new record", || {
+        stable_offset(&mut client, "g", "t") == Some(9)
+    });
 }
 
 #[test]

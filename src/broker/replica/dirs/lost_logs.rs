@@ -17,8 +17,9 @@
 //! the metadata until it has left the ELR.
 //!
 //! An only replica on a disk that stays goes on without its records, as in Kafka. If tiered storage
-//! depends on it, it takes the same way, but gets its log back at once. The unclean election that
-//! follows is how the leaders of tiered partitions learn that they must search the store.
+//! depends on it, it takes the same way, but gets its log back at once. From the unclean election
+//! that follows, leaders learn that they must search the store, and groups that their offsets may
+//! be beyond the log.
 //!
 //! `EMPTY` is a reserved directory id. In the metadata, it states that a replica has lost its log.
 
@@ -34,6 +35,7 @@ use barnabas_metadata::image::MetadataImage;
 use barnabas_metadata::image::brokers::{EMPTY, LOST};
 use barnabas_metadata::image::topics;
 use barnabas_metadata::names::REMOTE_LOG_METADATA_TOPIC;
+use barnabas_metadata::restores::Restore;
 use barnabas_metadata::version::MetadataVersion;
 use barnabas_metadata::view::AssignedPartition;
 
@@ -81,12 +83,12 @@ impl ReplicaManager {
         if image.features.metadata_version() < MetadataVersion::DIRECTORIES {
             return;
         }
-        for AssignedPartition {
-            topic,
-            index,
-            registration,
-        } in image.partitions_on_broker(self.node)
-        {
+        for assigned in image.partitions_on_broker(self.node) {
+            let AssignedPartition {
+                topic,
+                index,
+                registration,
+            } = assigned;
             let name = TopicPartition::new(topic.name.clone(), index);
             let is_only_replica = registration.replicas.len() == 1;
             if !is_only_replica {
@@ -96,10 +98,8 @@ impl ReplicaManager {
             }
             let key = (topic.id, index);
             let directory = registration.directory(self.node);
-            let is_segment_list = &*topic.name == REMOTE_LOG_METADATA_TOPIC;
-            let is_short_list =
-                is_segment_list && is_only_replica && self.dirs.ends_before_checkpoint(&name);
-            if is_short_list && directory != Some(EMPTY) {
+            let reports_loss = is_only_replica && loss_concerns_tiering(image, &assigned);
+            if reports_loss && directory != Some(EMPTY) && self.has_lost_synced_records(&name) {
                 warn!(partition = %name, data_at_risk = true, "the log of the only replica has lost its last records, the partition continues without them");
                 self.report_accepted_loss(key, name);
                 continue;
@@ -129,7 +129,7 @@ impl ReplicaManager {
                 if self.needed_copy(key, registration).is_none() {
                     warn!(partition = %name, data_at_risk = true, "the log of the only replica is missing, the partition continues without its records");
                 }
-                if is_segment_list || image.is_tiered(&topic.name) {
+                if reports_loss {
                     self.report_accepted_loss(key, name);
                 }
             } else {
@@ -137,7 +137,8 @@ impl ReplicaManager {
                     partition = %name,
                     "the log of a replica is missing, so it cannot lead: if no other replica is \
                      elected, put the log back and restart the node, or accept the loss of records \
-                     with `barnabas leader-election --election-type unclean`"
+                     with `barnabas leader-election --election-type unclean`; for an only replica, \
+                     a restart without the log accepts it too"
                 );
                 self.report_lost_log(key, name);
             }
@@ -219,6 +220,15 @@ impl ReplicaManager {
         })
     }
 
+    /// Whether a log is shorter than at the last checkpoint, which no crash explains. After a crash
+    /// that does, the election counts as unclean anyway.
+    fn has_lost_synced_records(&self, name: &TopicPartition) -> bool {
+        let was_synced = self.dirs.log(name).is_some_and(|log| {
+            log.dir.clean_broker_epoch().is_some() || log.reader.config().syncs_every_record()
+        });
+        was_synced && self.dirs.ends_before_checkpoint(name)
+    }
+
     /// Whether a directory in the metadata is none of this node's, not even an offline one.
     fn is_replaced_dir(&self, id: DirectoryId) -> bool {
         !self.is_usable_dir(id) && !self.dirs.has_offline()
@@ -240,6 +250,15 @@ impl ReplicaManager {
             Err(fault) => self.background.report_fault(name, &fault),
         }
     }
+}
+
+/// Whether tiered storage must learn of a loss in this partition. A restored partition that has had
+/// no leader yet is exempt, because the start needs its log and fills it from the backup.
+fn loss_concerns_tiering(image: &MetadataImage, partition: &AssignedPartition<'_>) -> bool {
+    let topic = &*partition.topic.name;
+    let is_restored = |it: Restore| it.awaits_leader(partition.registration);
+    (topic == REMOTE_LOG_METADATA_TOPIC || image.is_tiered(topic))
+        && !image.restore().is_some_and(is_restored)
 }
 
 #[cfg(test)]

@@ -253,6 +253,21 @@ fn a_restore_goes_back_to_a_time_and_can_be_undone() {
 }
 
 #[test]
+fn a_tiered_log_that_is_removed_before_the_first_start_is_loaded_all_the_same() {
+    skip_unless_barnabas!();
+    let site = Site::new();
+    let mut node = site.prepare(&[]);
+    create_with_remote_part(&mut node.start());
+    node.wait_for_cut();
+    node.destroy();
+    node.expect("restore --execute", 0, &["is restored"]);
+    fs::remove_dir_all(node.broker.log_dir().join("t-0")).unwrap();
+    let client = &mut node.start();
+    write(client, 10..11);
+    assert_log(client, 0..11);
+}
+
+#[test]
 fn one_node_becomes_three_and_these_become_one() {
     skip_unless_barnabas!();
     let site = Site::new();
