@@ -85,12 +85,13 @@ impl LogEnd {
         })
     }
 
-    /// Whether the log may have lost records, and has got none since. A loss before a rebuild does
-    /// not count, since a restore to an earlier time records one for what it gives up.
+    /// Whether the log may have lost records, and has got none since. An unclean election counts
+    /// only if no rebuild lies between it and the last record, or after it: a crash before a rebuild
+    /// leads to one without a loss, and a restore to an earlier time records one on purpose.
     fn is_at_loss(self, partition: &Partition) -> bool {
         let role = partition.leader_and_isr();
         let is_later = |election: LeaderEpoch| match self.last_epoch {
-            Some(epoch) => epoch < election,
+            Some(epoch) => epoch < election && !election.is_rebuilt_since(epoch),
             // A log whose records were all deleted does not show when it got them.
             None => self.of_records == 0,
         };
@@ -345,7 +346,7 @@ impl TieredStorage {
         if partition.reader().config().tiering.is_none() {
             return Ok(());
         }
-        let needs_search = self.may_lack_last_segments(partition, &listed)
+        let needs_search = self.may_lack_segments(partition, &listed)
             && LogEnd::of(partition, &self.metadata().image)
                 .await?
                 .is_at_loss(partition);
@@ -394,11 +395,15 @@ impl TieredStorage {
             }
             let replicas = &self.links.replicas;
             let to = history.end_offset;
+            let remote = cover.within(&(history.log_start..to));
+            let needs_adoption = remote
+                .iter()
+                .any(|it| unlisted.contains_key(&it.segment.id));
             replicas
                 .continue_held_log(partition, (epoch, end.offset), history)
                 .await?;
             warn!(partition = %partition.name, from = end.offset, to, "the leader has lacked records that are in remote storage, and continues after them");
-            if unlisted.contains_key(&segment.id) {
+            if needs_adoption {
                 warn!(partition = %partition.name, "__remote_log_metadata has lost segments that are in the store, so consumers cannot read them and followers cannot catch up until you run `barnabas tiered adopt`");
             }
             return Ok(());

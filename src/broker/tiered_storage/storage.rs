@@ -43,6 +43,7 @@ use barnabas_coordinator::leaders::LeaderConnections;
 use barnabas_log::remote_part::History;
 use barnabas_metadata::image::MetadataImage;
 use barnabas_metadata::image::configs::{DynamicOptions, Resource};
+use barnabas_metadata::names::REMOTE_LOG_METADATA_TOPIC;
 use barnabas_metadata::record::Endpoint;
 use barnabas_os::{clock, memory};
 use barnabas_quorum::{PublishedImage, QuorumView};
@@ -494,6 +495,9 @@ impl TieredStorage {
             }
             Fault::Sharing(Sharing::Moved { .. }) => {
                 warn!(%partition, %store, "{consequence}: {fault}");
+            }
+            Fault::Hole(_) if self.list.may_have_lost_records() => {
+                error!(%partition, %store, "{consequence}: {fault}; if {REMOTE_LOG_METADATA_TOPIC} has lost their segments, run `barnabas tiered adopt`");
             }
             Fault::Store { .. } | Fault::Damaged { .. } | Fault::Hole(_) | Fault::Sharing(_) => {
                 error!(%partition, %store, "{consequence}: {fault}");

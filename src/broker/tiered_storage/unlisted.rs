@@ -19,14 +19,19 @@ use crate::storage::{TieredStorage, name_of};
 use barnabas_replica::partition::Partition;
 
 impl TieredStorage {
-    /// Whether the list may have lost records, and has got no segment of this partition since.
-    pub(crate) fn may_lack_last_segments(
+    /// Whether the list may have lost the segments that show where a partition begins or ends.
+    pub(crate) fn may_lack_segments(
         &self,
         partition: &Partition,
         listed: &PartitionSegments,
     ) -> bool {
-        let loss_ms = self.list.last_loss_ms_for(partition.key());
-        loss_ms.is_some_and(|loss_ms| listed.finished.values().all(|it| it.started_ms < loss_ms))
+        let Some(loss_ms) = self.list.last_loss_ms_for(partition.key()) else {
+            return false;
+        };
+        let finished = || listed.finished.values();
+        let has_start = finished().any(|it| it.offsets.start <= listed.deleted_below);
+        let has_end = finished().any(|it| it.started_ms >= loss_ms);
+        !has_start || !has_end
     }
 
     /// The segments of a partition in the store that are not among `listed`, and were not deleted

@@ -2,7 +2,7 @@
 //! segments, `__remote_log_metadata`.
 
 use std::fs;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use protocol_tests::features::set_feature;
 use protocol_tests::log_dirs::{
@@ -16,7 +16,7 @@ use protocol_tests::wire::{Connection, fetch, list_offsets};
 use protocol_tests::{Broker, skip_unless_barnabas};
 
 use super::a_short_log_reuses_no_offsets::write_up_to_ten;
-use super::numbered::{assert_log, create, write};
+use super::numbered::{assert_log, create, create_with_remote_part, write};
 use super::reads::{LATEST_TIERED, fetch_some, wait_for_offset};
 use super::store::{LIST_ON_ONE_BROKER, Store, URL, expect_of};
 
@@ -156,6 +156,20 @@ fn segments_from_before_a_rebuild_of_the_quorum_are_found() {
     assert_continues_behind_store(&node);
 }
 
+#[test]
+fn a_crash_and_a_rebuild_do_not_make_an_intact_log_wait_for_the_store() {
+    skip_unless_barnabas!();
+    let store = Store::new();
+    let mut node = start_with_uploads(&store);
+    node.kill();
+    expect_of(&node, "quorum rebuild --execute", 0, &[]);
+    store.take_away();
+    node.restart();
+    let mut client = Connection::open(&node);
+    wait_until("the leader serves clients", || is_served(&mut client));
+    write(&mut client, 10..11);
+}
+
 /// Moves `t` and the list to the first disk, and waits until its checkpoints have their records.
 fn gather_logs(node: &Broker) {
     for topic in ["t", LIST] {
@@ -187,6 +201,43 @@ fn logs_that_are_removed_from_a_disk_that_stays_need_only_one_start() {
         node.restart();
         assert_continues_behind_store(&node);
     }
+}
+
+/// Returns a stopped node whose topic `t` has the offsets 0 to 8 only in the store, and the log of
+/// the list that has its segments. That is not partition 0, whose loss would end all uploads.
+fn prepare_with_own_list_partition() -> (Store, Broker, PathBuf) {
+    loop {
+        let store = Store::new();
+        let partitions = "rlmm.config.remote.log.metadata.topic.num.partitions";
+        let mut node = store.start_node(&[(partitions, "20")]);
+        create_with_remote_part(&mut Connection::open(&node));
+        node.stop();
+        let mut logs = (1..20).map(|index| node.log_dir().join(format!("{LIST}-{index}")));
+        // The random id of the topic decides, and only a partition with records has a directory.
+        if let Some(log) = logs.find(|it| it.exists()) {
+            return (store, node, log);
+        }
+    }
+}
+
+#[test]
+fn a_log_that_is_lost_later_than_its_list_keeps_its_start() {
+    skip_unless_barnabas!();
+    let (_store, mut node, list_log) = prepare_with_own_list_partition();
+    fs::remove_dir_all(list_log).unwrap();
+    node.restart();
+    let mut client = Connection::open(&node);
+    write(&mut client, 10..13);
+    wait_for_offset(&mut client, LATEST_TIERED, 11);
+    assert_ne!(fetch_some(&mut client, &fetch("t", 0)).error_code, 0);
+    node.wait_for_log("has lost their segments, run `barnabas tiered adopt`");
+
+    node.stop();
+    fs::remove_dir_all(node.log_dir().join("t-0")).unwrap();
+    node.restart();
+    node.wait_for_log("until you run `barnabas tiered adopt`");
+    expect_of(&node, "tiered adopt --execute", 0, &["Adopted 9 segments"]);
+    assert_log(&mut Connection::open(&node), 0..12);
 }
 
 #[test]

@@ -32,9 +32,9 @@ use barnabas_metadata::names::REMOTE_LOG_METADATA_TOPIC;
 
 /// Why a cluster only reads from a store that names it, and the way out.
 pub const BEHIND: &str = "it was last written by another cluster with the same id, or by this one after \
-    the backup from which it was restored. If that cluster is gone for good, run `barnabas tiered \
-    take-over`. Otherwise give this one a prefix or a directory of its own, with a copy of the \
-    store if it has remote records";
+    the backup from which it was restored, or before a loss in __remote_log_metadata. If that \
+    cluster is gone for good, run `barnabas tiered take-over`. Otherwise give this one a prefix or \
+    a directory of its own, with a copy of the store if it has remote records";
 
 /// What a broker has found out about its store since its process started. None of it is stored.
 #[derive(Clone, Debug, Default, Hash)]
