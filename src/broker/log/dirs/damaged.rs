@@ -147,6 +147,12 @@ impl LogDirs {
         })
     }
 
+    /// Durably records that a log may have had more records, if it is open and tiered.
+    pub fn store_lost_tail(&self, partition: &TopicPartition) -> Result<(), Fault> {
+        let log = self.log(partition);
+        log.map_or(Ok(()), |it| it.log.lock().store_lost_tail())
+    }
+
     /// Makes checkpoints keep the offsets that the previous process stored for a missing log.
     pub fn keep_offsets_of_lost_log(&self, partition: &TopicPartition) {
         for dir in self.dirs() {

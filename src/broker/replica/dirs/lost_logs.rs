@@ -99,10 +99,8 @@ impl ReplicaManager {
             let key = (topic.id, index);
             let directory = registration.directory(self.node);
             let reports_loss = is_only_replica && loss_concerns_tiering(image, &assigned);
-            if reports_loss && directory != Some(EMPTY) && self.has_lost_synced_records(&name) {
-                warn!(partition = %name, data_at_risk = true, "the log of the only replica has lost its last records, the partition continues without them");
-                self.report_accepted_loss(key, name);
-                continue;
+            if reports_loss {
+                self.find_lost_tail(key, &name, directory);
             }
             if self.dirs.log(&name).is_some() || self.dirs.has_damaged(&name) {
                 continue;
@@ -142,6 +140,25 @@ impl ReplicaManager {
                 );
                 self.report_lost_log(key, name);
             }
+        }
+    }
+
+    /// Records it if the log of an only replica may be an old copy. `directory` is the one in the
+    /// metadata.
+    fn find_lost_tail(
+        &self,
+        key: PartitionKey,
+        name: &TopicPartition,
+        directory: Option<DirectoryId>,
+    ) {
+        if directory.is_some_and(|id| id == EMPTY || self.is_replaced_dir(id)) {
+            // The log was put back, and a new disk has no checkpoints that would show its age.
+            if let Err(fault) = self.dirs.store_lost_tail(name) {
+                self.background.report_fault(name, &fault);
+            }
+        } else if self.has_lost_synced_records(name) {
+            warn!(partition = %name, data_at_risk = true, "the log of the only replica has lost its last records, the partition continues without them");
+            self.report_accepted_loss(key, name.clone());
         }
     }
 
