@@ -85,13 +85,13 @@ impl LogEnd {
         })
     }
 
-    /// Whether the log may have lost records, and has got none since. An unclean election counts
-    /// only if no rebuild lies between it and the last record, or after it: a crash before a rebuild
-    /// leads to one without a loss, and a restore to an earlier time records one on purpose.
+    /// Whether the log may have lost uploaded records, and has got none since. An election before a
+    /// rebuild does not count, because a restore records one for what it gives up.
     fn is_at_loss(self, partition: &Partition) -> bool {
         let role = partition.leader_and_isr();
         let is_later = |election: LeaderEpoch| match self.last_epoch {
-            Some(epoch) => epoch < election && !election.is_rebuilt_since(epoch),
+            // A crash of an only replica takes no uploaded record, since those were synced.
+            Some(epoch) => epoch < election && role.replicas.len() > 1,
             // A log whose records were all deleted does not show when it got them.
             None => self.of_records == 0,
         };
@@ -346,15 +346,7 @@ impl TieredStorage {
         if partition.reader().config().tiering.is_none() {
             return Ok(());
         }
-        let needs_search = self.may_lack_segments(partition, &listed)
-            && LogEnd::of(partition, &self.metadata().image)
-                .await?
-                .is_at_loss(partition);
-        let unlisted = if needs_search {
-            self.find_unlisted_segments(partition, &listed).await?
-        } else {
-            Segments::new()
-        };
+        let unlisted = self.search_after_loss(partition, epoch, &listed).await?;
         listed.finished.extend(unlisted.clone());
         if !reaches_beyond(&listed, partition) {
             return Ok(());
@@ -409,6 +401,35 @@ impl TieredStorage {
             return Ok(());
         }
         Err(failure)
+    }
+
+    /// The unlisted segments after which the leader in `epoch` may continue. The store is searched
+    /// only if both the log and `__remote_log_metadata` may have lost records.
+    async fn search_after_loss(
+        &self,
+        partition: &Arc<Partition>,
+        epoch: LeaderEpoch,
+        listed: &PartitionSegments,
+    ) -> Result<Segments, Fault> {
+        if !self.may_lack_segments(partition, listed) {
+            return Ok(Segments::new());
+        }
+        let end = LogEnd::of(partition, &self.metadata().image).await?;
+
+        // After a crash and a rebuild, all elections count as unclean. So they prove little for a
+        // log that has got nothing since. It must not wait for the store while its segments are
+        // listed, nor continue after those that a restore to an earlier time has given up.
+        let is_before_rebuild = |it: LeaderEpoch| epoch.is_rebuilt_since(it);
+        let is_doubtful = !end.may_have_lost_tail && end.last_epoch.is_some_and(is_before_rebuild);
+        if !end.is_at_loss(partition) || (is_doubtful && !listed.finished.is_empty()) {
+            return Ok(Segments::new());
+        }
+        let mut unlisted = self.find_unlisted_segments(partition, listed).await?;
+        let is_old = |it: &Arc<RemoteSegment>| is_before_rebuild(LeaderEpoch(it.last_epoch()));
+        if is_doubtful && unlisted.values().all(is_old) {
+            unlisted.clear();
+        }
+        Ok(unlisted)
     }
 
     /// Succeeds if the store has intact copies of the records at these offsets.

@@ -4,6 +4,7 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
+use protocol_tests::cluster::Cluster;
 use protocol_tests::features::set_feature;
 use protocol_tests::log_dirs::{
     checkpoint_offset, copy_dir, files_below, move_replica, other_dir, prepare_with_two_log_dirs,
@@ -16,10 +17,11 @@ use protocol_tests::wire::{Connection, fetch, list_offsets};
 use protocol_tests::{Broker, skip_unless_barnabas};
 
 use super::a_short_log_reuses_no_offsets::write_up_to_ten;
-use super::numbered::{assert_log, create, create_with_remote_part, write};
-use super::reads::{LATEST_TIERED, fetch_some, wait_for_offset};
+use super::numbered::{SMALL_SEGMENTS, TIERED, assert_log, create, create_with_remote_part, write};
+use super::reads::{LATEST_TIERED, fetch_some, first_reported_end, wait_for_offset};
 use super::store::{LIST_ON_ONE_BROKER, Store, URL, expect_of};
 
+const CONTROLLER: i32 = 4;
 const LIST: &str = "__remote_log_metadata";
 const LIST_LOG: &str = "__remote_log_metadata-0";
 
@@ -63,14 +65,18 @@ fn move_to(node: &Broker, topic: &str, to: &Path) {
     });
 }
 
-/// Replaces a disk that has the only replicas of `t` and of the list.
-fn lose_log_and_list(node: &mut Broker) {
+/// Stops the node, and replaces a disk that has the only replicas of `t` and of the list.
+fn replace_disk_of_log_and_list(node: &mut Broker) {
     let disk = other_dir(node);
     move_to(node, "t", &disk);
     move_to(node, LIST, &disk);
     node.stop();
     fs::remove_dir_all(&disk).unwrap();
     fs::create_dir(&disk).unwrap();
+}
+
+fn lose_log_and_list(node: &mut Broker) {
+    replace_disk_of_log_and_list(node);
     // Only the second start accepts the loss of an only replica.
     node.restart();
     node.stop();
@@ -261,6 +267,68 @@ fn old_copies_of_log_and_list_continue_behind_the_segments_that_both_lack() {
     }
     node.restart();
     assert_continues_behind_store(&node);
+}
+
+#[test]
+fn an_old_copy_on_a_new_disk_continues_behind_the_store() {
+    skip_unless_barnabas!();
+    for has_started_without_it in [false, true] {
+        let store = Store::new();
+        let mut node = start_with_two_log_dirs(&store.options(LIST_ON_ONE_BROKER));
+        let disk = other_dir(&node);
+        let saved = node.directory().join("saved");
+        create(&mut Connection::open(&node), &[]);
+        write(&mut Connection::open(&node), 0..3);
+        move_to(&node, "t", &disk);
+        node.stop();
+        copy_dir(&disk.join("t-0"), &saved);
+        node.restart();
+        write_up_to_ten(&mut Connection::open(&node));
+        replace_disk_of_log_and_list(&mut node);
+        let put_back = || copy_dir(&saved, &disk.join("t-0"));
+        if !has_started_without_it {
+            put_back();
+        }
+        node.restart();
+        node.stop();
+        if has_started_without_it {
+            put_back();
+        }
+        node.restart();
+        assert_continues_behind_store(&node);
+    }
+}
+
+#[test]
+fn a_follower_with_records_from_before_a_rebuild_continues_behind_the_store() {
+    skip_unless_barnabas!();
+    let store = Store::new();
+    let mut cluster = Cluster::start_three_brokers(&store.options(LIST_ON_ONE_BROKER));
+    cluster.create_topic_on("first", &[&[1, 2, 3]], &[TIERED]);
+    let leader = cluster.leader(LIST, 0);
+    let follower = leader % 3 + 1;
+    let unclean = ("unclean.leader.election.enable", "true");
+    let options = [SMALL_SEGMENTS, TIERED, unclean];
+    cluster.create_topic_on("t", &[&[leader, follower]], &options);
+    write(&mut cluster.connect(leader), 0..3);
+    let third = follower % 3 + 1;
+    for id in [follower, third, leader, CONTROLLER] {
+        cluster.stop(id);
+    }
+    expect_of(cluster.node(CONTROLLER), "quorum rebuild --execute", 0, &[]);
+    cluster.restart(CONTROLLER);
+    cluster.restart(leader);
+    assert_eq!(first_reported_end(&cluster, leader), 3);
+    write_up_to_ten(&mut cluster.connect(leader));
+    cluster.stop(leader);
+    for log in ["t-0", LIST_LOG] {
+        fs::remove_dir_all(cluster.node(leader).log_dir().join(log)).unwrap();
+    }
+
+    cluster.restart(follower);
+    cluster.wait_for_partitions("t", |all| all[0].leader == follower);
+    cluster.restart(leader);
+    assert_eq!(first_reported_end(&cluster, follower), 9);
 }
 
 /// Loses the log and the list while the store is away, and returns the node and its error.
