@@ -8,6 +8,8 @@ use std::sync::{Arc, Mutex};
 use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
+use serde_json::Value;
+
 use super::api::{self, items, text};
 use super::network;
 use super::pod::Pod;
@@ -107,5 +109,14 @@ impl Drop for Agent {
                 last_lines(&pod.log.lock().unwrap())
             );
         }
+        print_warnings();
+    }
+}
+
+/// Prints what the control plane has objected to, which explains a pod that has never run.
+fn print_warnings() {
+    let events = api::call("GET", "events", &Value::Null).unwrap_or_default();
+    for event in items(&events["items"]).filter(|it| it["type"] == "Warning") {
+        eprintln!("{}: {}", event["involvedObject"]["name"], event["message"]);
     }
 }

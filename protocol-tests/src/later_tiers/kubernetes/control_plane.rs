@@ -59,7 +59,10 @@ impl ControlPlane {
 
     /// Adds the scheduler, volumes, and six machines, of which four are in one zone.
     pub(super) fn add_machines(&mut self, shell: &Shell) {
-        self.add(shell, &format!("kube-scheduler {COMMON}"));
+        // A pod can arrive before its volume is bound. If the scheduler misses the binding, it looks
+        // at the pod again only after five minutes by default, which is longer than a test waits.
+        let retry = "--pod-max-in-unschedulable-pods-duration=5s";
+        self.add(shell, &format!("kube-scheduler {COMMON} {retry}"));
         for (number, zone) in ["a", "a", "a", "a", "b", "c"].iter().enumerate() {
             let name = format!("machine-{number}");
             let labels =
