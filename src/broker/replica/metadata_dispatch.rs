@@ -180,9 +180,28 @@ impl ReplicaManager {
                     .queue_of(&target)
                     .update_for(key, partition.name.clone());
             }
+        } else if was_offline {
+            self.queue_deletion_of_unused_log(pending, topic, index);
         }
         let update = self.update_for(pending, topic, index);
         update.map(|it| it.removed.insert(key, removal)).is_some() || was_offline
+    }
+
+    /// A log that has lost records is open before it has a replica, until the metadata records the
+    /// loss. If it stayed, a new topic with the same name would get its records.
+    fn queue_deletion_of_unused_log(
+        &self,
+        pending: &mut PendingUpdates,
+        topic: &Topic,
+        index: i32,
+    ) {
+        let name = TopicPartition::new(topic.name.clone(), index);
+        let log = self.dirs.log(&name);
+        // A running job may be about to give the log to a replica, and then deletes both.
+        if log.is_some_and(|it| it.topic_id == Some(topic.id)) && pending.dir_of(&name).is_none() {
+            self.dirs.take_log_offline(&name);
+            pending.delete_damaged(self.dirs.damaged_logs(&|it| *it == name));
+        }
     }
 
     /// Queues a new or changed partition. A new one goes to the directory that has its orphaned
