@@ -146,6 +146,7 @@ impl Disk {
         #[cfg(any(test, feature = "sim"))]
         if is_new {
             sim::hooks::before_disk_change()?;
+            sim_disk::before_create_file(path)?;
         }
         #[cfg(any(test, feature = "sim"))]
         sim_disk::before_open(path)?;

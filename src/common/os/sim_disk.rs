@@ -70,6 +70,8 @@ pub enum Failure {
 pub enum Lack {
     /// No directory can be created, and a file can only fill its last sector.
     Space,
+    /// No file or directory can be created, not even an empty one.
+    Inodes,
     /// No file or directory can be opened, after this number of further ones.
     Descriptors { opens_left: usize },
 }
@@ -271,7 +273,17 @@ pub(super) fn before_open(path: &Path) -> io::Result<()> {
 
 /// Fails if no space is left for this directory.
 pub(super) fn before_create_dir(path: &Path) -> io::Result<()> {
-    match with_operation_log(|log| log.lack == Some(Lack::Space) && !is_spared(path)) {
+    refuse_during(Lack::Space, path)?;
+    before_create_file(path)
+}
+
+/// Fails if no inode is left for this file.
+pub(super) fn before_create_file(path: &Path) -> io::Result<()> {
+    refuse_during(Lack::Inodes, path)
+}
+
+fn refuse_during(lack: Lack, path: &Path) -> io::Result<()> {
+    match with_operation_log(|log| log.lack == Some(lack) && !is_spared(path)) {
         Some(true) => Err(io::ErrorKind::StorageFull.into()),
         _ => Ok(()),
     }

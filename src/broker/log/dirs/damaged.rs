@@ -41,7 +41,7 @@ impl LogDirs {
         fault: &Fault,
     ) {
         let partition = &partition_dir.partition;
-        error!(%partition, %fault, "a log cannot be recovered on a full disk, and its partition is offline: free some space and restart the node");
+        log_lack_of_space(partition, fault);
         self.add_damaged(dir, partition_dir.clone(), dir.previous_offsets(partition));
     }
 
@@ -147,10 +147,19 @@ impl LogDirs {
         })
     }
 
-    /// Durably records that a log may have had more records, if it is open and tiered.
+    /// Durably records that a log may have had more records, if it is open and tiered. If that
+    /// fails, the log goes offline. A lack of space is logged here, and other faults are returned.
     pub fn store_lost_tail(&self, partition: &TopicPartition) -> Result<(), Fault> {
         let log = self.log(partition);
-        log.map_or(Ok(()), |it| it.log.lock().store_lost_tail())
+        let Err(fault) = log.map_or(Ok(()), |it| it.log.lock().store_lost_tail()) else {
+            return Ok(());
+        };
+        self.take_log_offline(partition);
+        if !fault.is_disk_full() {
+            return Err(fault);
+        }
+        log_lack_of_space(partition, &fault);
+        Ok(())
     }
 
     /// Makes checkpoints keep the offsets that the previous process stored for a missing log.
@@ -211,4 +220,8 @@ impl LogDirs {
         }
         renamed.ok()
     }
+}
+
+fn log_lack_of_space(partition: &TopicPartition, fault: &Fault) {
+    error!(%partition, %fault, "a log cannot be recovered on a full disk, and its partition is offline: free some space and restart the node");
 }

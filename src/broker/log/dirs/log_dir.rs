@@ -477,11 +477,9 @@ impl LogDir {
         let mut log = recovery::open(open, progress)?;
         let former_end = self.previous_offsets(name).reached();
         if !partition_dir.is_future && log.log_end_offset() < former_end {
-            match log.store_lost_tail() {
-                // Only an open log can expire and free the disk.
-                Err(fault) if fault.is_disk_full() => {}
-                stored => stored?,
-            }
+            // If the disk is too full for this, the log must not open: the checkpoints keep the
+            // offsets that show the loss only for a log that is not open.
+            log.store_lost_tail()?;
         }
         if !partition_dir.is_future && self.cleaned_to(name) > Some(log.log_end_offset()) {
             // A crash has taken records that the checkpoint of the cleaner covers. New records at

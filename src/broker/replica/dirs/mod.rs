@@ -31,6 +31,8 @@ pub(super) mod hanging_test;
 #[cfg(test)]
 mod invariants_test;
 #[cfg(test)]
+mod lost_tails_test;
+#[cfg(test)]
 pub(super) mod moves_test;
 #[cfg(test)]
 mod startup_test;
