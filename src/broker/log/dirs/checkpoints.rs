@@ -177,7 +177,9 @@ impl LogDirs {
             }
             let known = |(name, id): (TopicPartition, Option<TopicId>)| {
                 let id = id.or_else(|| self.log(&name)?.topic_id)?;
-                high_watermark_of(id, name.partition).map(|offset| (name, offset))
+                let kept = self.kept_high_watermark(&name);
+                let offset = kept.or_else(|| high_watermark_of(id, name.partition))?;
+                Some((name, offset))
             };
             let known: Vec<_> = logs.into_iter().filter_map(known).collect();
             dir.write_checkpoint(HIGH_WATERMARKS, &known, |kept| kept.high_watermark)

@@ -10,6 +10,7 @@ use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 
 use super::group_sync::GroupSync;
+use super::lost_tails::UNKNOWN_END;
 use super::proof_file::ProofFile;
 use crate::checkpoint::{self, CLEANER_OFFSETS, HIGH_WATERMARKS, LOG_STARTS, RECOVERY_POINTS};
 use crate::config::LogConfig;
@@ -475,6 +476,13 @@ impl LogDir {
             now_ms,
         };
         let mut log = recovery::open(open, progress)?;
+        if log.may_have_lost_tail() && self.high_watermark(name) == UNKNOWN_END {
+            // This value only stands in for the file, and proves no loss while that exists.
+            let mut previous = self.previous.lock();
+            previous
+                .high_watermarks
+                .insert(name.clone(), log.log_end_offset());
+        }
         let former_end = self.previous_offsets(name).reached();
         if !partition_dir.is_future && log.log_end_offset() < former_end {
             // If the disk is too full for this, the log must not open: the checkpoints keep the

@@ -11,6 +11,7 @@ use parking_lot::{Mutex, RwLock};
 
 use super::log_dir::{DeletedDir, LockedDir, LogDir, NewLog, NodeIdentity, PartitionDir};
 use super::log_map::{LogHandle, LogMap};
+use super::lost_tails::ShortLog;
 use crate::fault::Fault;
 use crate::file_cache::{FileCache, FileLimits};
 use crate::log::Log;
@@ -29,6 +30,8 @@ pub struct LogDirs {
     pub(super) futures: RwLock<LogMap>,
     /// Logs that could not be opened because their files are damaged.
     pub(super) damaged: RwLock<HashMap<TopicPartition, DamagedLog>>,
+    /// Logs for which the checkpoints keep a high watermark beyond their ends.
+    pub(super) short_logs: Mutex<HashMap<TopicPartition, ShortLog>>,
     /// Log directories that failed since the start.
     failed: RwLock<Vec<DirectoryId>>,
     pub(super) file_limits: FileLimits,
@@ -96,6 +99,7 @@ impl LogDirs {
             logs: RwLock::default(),
             futures: RwLock::default(),
             damaged: RwLock::default(),
+            short_logs: Mutex::default(),
             failed: RwLock::default(),
             file_limits,
         };

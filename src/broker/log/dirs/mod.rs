@@ -8,6 +8,7 @@
 //! - [`group_sync`]: one sync for many logs
 //! - [`proof_file`]: which topics lose nothing in a crash
 //! - [`damaged`]: logs that cannot be opened
+//! - [`lost_tails`]: the high watermarks of tiered logs that may lack uploaded records
 //! - [`futures`]: the copies of logs that move to another log directory
 //! - [`relocate`]: fills such a copy
 //! - [`tiered`]: logs with a part in remote storage
@@ -21,6 +22,7 @@ mod group_sync;
 mod loading;
 pub mod log_dir;
 mod log_map;
+mod lost_tails;
 mod manager;
 pub mod proof_file;
 pub mod relocate;

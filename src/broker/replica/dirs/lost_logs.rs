@@ -157,8 +157,11 @@ impl ReplicaManager {
                 self.background.report_fault(name, &fault);
             }
         } else if self.has_lost_synced_records(name) {
-            warn!(partition = %name, data_at_risk = true, "the log of the only replica has lost its last records, the partition continues without them");
+            warn!(partition = %name, data_at_risk = true, "the log of the only replica has lost its last records, the partition continues without those that were not uploaded");
             self.report_accepted_loss(key, name.clone());
+        }
+        if self.dirs.keep_high_watermark_of_short_log(name) {
+            self.background.request_checkpoint();
         }
     }
 

@@ -1,26 +1,33 @@
-//! The only replica of a tiered partition starts with a log that may be short, and its disk is full
-//! or its topic is deleted.
+//! The only replica of a tiered partition starts with a log that may be short, and its disk is full,
+//! its files are replaced again, or its topic is deleted.
 
 use std::path::Path;
 use std::sync::Arc;
 
-use super::lost_logs::tests::{open, reported};
+use super::lost_logs;
+use super::lost_logs::tests::{OTHER, open, reported};
 use super::moves_test::{ME, TOPIC};
 use crate::manager::ReplicaManager;
 use crate::metadata_updates_test::{apply, named_creation, topic_id, topic_option};
 use barnabas_base::{DirectoryId, LeaderEpoch, PartitionEpoch, Uuid};
+use barnabas_log::log::Log;
 use barnabas_log::testkit::{batch, client_append, write_file};
 use barnabas_metadata::image::MetadataImage;
 use barnabas_metadata::image::brokers::EMPTY;
 use barnabas_metadata::record::{
-    FeatureLevelRecord, PartitionRecord, RemoveTopicRecord, TopicRecord,
+    FeatureLevelRecord, PartitionRecord, Record, RemoveTopicRecord, TopicRecord,
 };
 use barnabas_metadata::version::METADATA_VERSION;
+use barnabas_os::disk::Disk;
 use barnabas_os::sim_disk::{self, Lack};
 use barnabas_os::testkit::TempDir;
 
 const HIGH_WATERMARKS: &str = "replication-offset-checkpoint";
 const RECOVERY_POINTS: &str = "recovery-point-offset-checkpoint";
+
+fn tiering() -> Record {
+    topic_option("t", "remote.storage.enable", Some("true"))
+}
 
 /// The metadata of the tiered partition `t-0`, whose only replica is in `directory`.
 fn image(directory: DirectoryId) -> Arc<MetadataImage> {
@@ -32,7 +39,6 @@ fn image(directory: DirectoryId) -> Arc<MetadataImage> {
         name: "t".into(),
         topic_id: TOPIC,
     };
-    let tiering = topic_option("t", "remote.storage.enable", Some("true"));
     let partition = PartitionRecord {
         partition_id: 0,
         leader_epoch: LeaderEpoch(0),
@@ -45,7 +51,7 @@ fn image(directory: DirectoryId) -> Arc<MetadataImage> {
         ..Default::default()
     };
     let mut image = MetadataImage::default();
-    for record in [level.into(), topic.into(), tiering, partition.into()] {
+    for record in [level.into(), topic.into(), tiering(), partition.into()] {
         image.replay(&record).unwrap();
     }
     Arc::new(image)
@@ -69,12 +75,14 @@ fn start_on_full_disk(root: &Path, directory: Option<DirectoryId>) -> ReplicaMan
     manager
 }
 
+fn append(log: &mut Log) {
+    log.append(&batch(3, 100), client_append(0)).unwrap();
+}
+
 /// Leaves a log with three records.
 fn write_and_stop(root: &Path) {
     let manager = start(root);
-    let partition = manager.partition(TOPIC, 0).unwrap();
-    let appended = partition.with_log(|log| log.append(&batch(3, 100), client_append(0)));
-    appended.unwrap();
+    manager.partition(TOPIC, 0).unwrap().with_log(append);
     manager.close_logs(7);
 }
 
@@ -112,6 +120,68 @@ fn a_log_that_was_put_back_is_reported_only_when_the_disk_has_room_for_its_file(
         manager.load_logs(&image(directory), &|_| false);
         assert_eq!(reported(&manager), Some(id));
         assert!(has_lost_tail(&manager));
+    }
+}
+
+/// Starts a broker, lets the replica begin, and stops it. `directory` replaces the broker's own one
+/// in the metadata.
+fn start_and_stop(root: &Path, directory: Option<DirectoryId>, with_log: impl FnOnce(&mut Log)) {
+    let (manager, id) = open(root);
+    manager.load_logs(&image(directory.unwrap_or(id)), &|_| false);
+    lost_logs::tests::apply(&manager, &image(EMPTY));
+    manager.partition(TOPIC, 0).unwrap().with_log(with_log);
+    manager.close_logs(8);
+}
+
+#[test]
+fn the_checkpoint_shows_the_loss_again_if_the_same_copy_is_put_back_twice() {
+    for is_new_disk in [false, true] {
+        let dir = TempDir::in_memory();
+        write_and_stop(dir.path());
+        if !is_new_disk {
+            write_checkpoint_beyond_the_log(dir.path(), HIGH_WATERMARKS);
+        }
+        start_and_stop(dir.path(), is_new_disk.then_some(EMPTY), |_| ());
+        let file = dir.path().join("t-0/.lost-from-3");
+        Disk.remove_file(&file).unwrap();
+        assert!(has_lost_tail(&start(dir.path())));
+    }
+}
+
+#[test]
+fn a_restart_reports_no_loss_of_a_log_that_was_only_put_back() {
+    let dir = TempDir::in_memory();
+    write_and_stop(dir.path());
+    start_and_stop(dir.path(), Some(EMPTY), |_| ());
+    let manager = start(dir.path());
+    assert!(has_lost_tail(&manager));
+    assert_eq!(reported(&manager), None);
+}
+
+#[test]
+fn the_checkpoint_of_a_follower_has_its_true_high_watermark() {
+    let dir = TempDir::in_memory();
+    write_and_stop(dir.path());
+    write_checkpoint_beyond_the_log(dir.path(), HIGH_WATERMARKS);
+    let (manager, id) = open(dir.path());
+    let mut replicated = (*lost_logs::tests::image(id, &[OTHER], &[])).clone();
+    replicated.replay(&tiering()).unwrap();
+    manager.load_logs(&Arc::new(replicated), &|_| false);
+    assert!(has_lost_tail(&manager));
+    manager.close_logs(8);
+    let checkpoint = Disk.read(&dir.path().join(HIGH_WATERMARKS)).unwrap();
+    assert_eq!(checkpoint, b"0\n1\nt 0 3\n");
+}
+
+#[test]
+fn the_checkpoint_forgets_the_loss_once_the_log_was_compared_or_has_grown() {
+    let compare: fn(&mut Log) = |log| log.forget_lost_tail().unwrap();
+    for settle in [compare, append] {
+        let dir = TempDir::in_memory();
+        write_and_stop(dir.path());
+        write_checkpoint_beyond_the_log(dir.path(), HIGH_WATERMARKS);
+        start_and_stop(dir.path(), None, settle);
+        assert!(!has_lost_tail(&start(dir.path())));
     }
 }
 
