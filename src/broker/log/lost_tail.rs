@@ -43,8 +43,8 @@ impl Log {
     }
 
     /// Durably records that this log may have had more records, if it is tiered. After an error,
-    /// it must not be used, because that would erase the sign of the loss.
-    pub(super) fn store_lost_tail(&mut self) -> Result<(), Fault> {
+    /// only this process knows that.
+    pub fn store_lost_tail(&mut self) -> Result<(), Fault> {
         if !self.config().remote_storage_enable {
             return Ok(());
         }

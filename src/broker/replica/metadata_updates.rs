@@ -246,8 +246,9 @@ impl ReplicaManager {
             config: &topic_config.log,
             now_ms: clock::wall_ms(),
         };
-        let is_eligible_copy = assigned_dir == Some(EMPTY)
-            && self.dirs.log(&topic_partition).is_none()
+        let replaces_lost_log =
+            assigned_dir == Some(EMPTY) && self.dirs.log(&topic_partition).is_none();
+        let is_eligible_copy = replaces_lost_log
             && self.has_other_leader(registration)
             && registration.elr.contains(&self.node);
         let create = |dir| {
@@ -268,6 +269,9 @@ impl ReplicaManager {
         });
         match log {
             Ok(log) => {
+                if replaces_lost_log && registration.replicas.len() == 1 {
+                    self.record_loss_in_new_log(&topic_partition, &log);
+                }
                 let partition = Arc::new(Partition::new(
                     topic.id,
                     self.node,

@@ -142,9 +142,15 @@ impl LogDirs {
 
     /// Whether a log ends before an offset that the checkpoints of the previous process have.
     pub fn ends_before_checkpoint(&self, partition: &TopicPartition) -> bool {
-        self.log(partition).is_some_and(|log| {
-            log.reader.log_end_offset() < log.dir.previous_offsets(partition).reached()
-        })
+        self.log(partition)
+            .is_some_and(|log| log.reader.log_end_offset() < self.reached_before(partition))
+    }
+
+    /// An offset that a partition has reached in the previous process. All log directories count,
+    /// because an old copy can be put back into another one.
+    pub(super) fn reached_before(&self, partition: &TopicPartition) -> i64 {
+        let reached_in = |dir: &Arc<LogDir>| dir.previous_offsets(partition).reached();
+        self.dirs().iter().map(reached_in).max().unwrap_or(0)
     }
 
     /// Durably records that a log may have had more records, if it is open and tiered. If that

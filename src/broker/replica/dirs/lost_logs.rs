@@ -31,6 +31,7 @@ use crate::manager::{ReplicaManager, is_created_lazily};
 use crate::partition::Partition;
 use barnabas_base::logging::{error, warn};
 use barnabas_base::{DirectoryId, TopicPartition};
+use barnabas_log::dirs::LogHandle;
 use barnabas_metadata::image::MetadataImage;
 use barnabas_metadata::image::brokers::{EMPTY, LOST};
 use barnabas_metadata::image::topics;
@@ -151,15 +152,31 @@ impl ReplicaManager {
         name: &TopicPartition,
         directory: Option<DirectoryId>,
     ) {
-        if directory.is_some_and(|id| id == EMPTY || self.is_replaced_dir(id)) {
-            // The log was put back, and a new disk has no checkpoints that would show its age.
-            if let Err(fault) = self.dirs.store_lost_tail(name) {
-                self.background.report_fault(name, &fault);
-            }
-        } else if self.has_lost_synced_records(name) {
+        // A new disk has no checkpoints that would show the age of a log that was put back.
+        let is_put_back = directory.is_some_and(|id| id == EMPTY || self.is_replaced_dir(id));
+        if (is_put_back || self.dirs.ends_before_checkpoint(name))
+            && let Err(fault) = self.dirs.store_lost_tail(name)
+        {
+            self.background.report_fault(name, &fault);
+        }
+        if !is_put_back && self.has_lost_synced_records(name) {
             warn!(partition = %name, data_at_risk = true, "the log of the only replica has lost its last records, the partition continues without those that were not uploaded");
             self.report_accepted_loss(key, name.clone());
         }
+        self.keep_loss_in_checkpoint(name);
+    }
+
+    /// Treats the new log of an only replica that has lost its own as a short one, because an
+    /// operator may still replace it by an old copy.
+    pub(crate) fn record_loss_in_new_log(&self, name: &TopicPartition, handle: &LogHandle) {
+        // The log can be used without the file, since an empty one is always compared.
+        if let Err(fault) = handle.log.lock().store_lost_tail() {
+            self.background.report_fault(name, &fault);
+        }
+        self.keep_loss_in_checkpoint(name);
+    }
+
+    fn keep_loss_in_checkpoint(&self, name: &TopicPartition) {
         if self.dirs.keep_high_watermark_of_short_log(name) {
             self.background.request_checkpoint();
         }

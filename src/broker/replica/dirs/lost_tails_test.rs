@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use super::lost_logs;
 use super::lost_logs::tests::{OTHER, open, reported};
-use super::moves_test::{ME, TOPIC};
+use super::moves_test::{ME, TOPIC, TestNode, paths};
 use crate::manager::ReplicaManager;
 use crate::metadata_updates_test::{apply, named_creation, topic_id, topic_option};
 use barnabas_base::{DirectoryId, LeaderEpoch, PartitionEpoch, Uuid};
@@ -145,6 +145,37 @@ fn the_checkpoint_shows_the_loss_again_if_the_same_copy_is_put_back_twice() {
         let file = dir.path().join("t-0/.lost-from-3");
         Disk.remove_file(&file).unwrap();
         assert!(has_lost_tail(&start(dir.path())));
+    }
+}
+
+#[test]
+fn a_copy_that_is_put_back_after_a_start_without_the_log_may_be_short() {
+    let dir = TempDir::in_memory();
+    let [root, saved] = ["data", "saved"].map(|it| dir.path().join(it));
+    let log = root.join("t-0");
+    write_and_stop(&root);
+    Disk.rename(&log, &saved).unwrap();
+    start_and_stop(&root, None, |log| assert_eq!(log.log_end_offset(), 0));
+
+    Disk.remove_dir_all(&log).unwrap();
+    Disk.rename(&saved, &log).unwrap();
+    assert!(has_lost_tail(&start(&root)));
+}
+
+#[test]
+fn a_log_in_another_directory_is_short_if_the_checkpoint_of_its_own_says_so() {
+    for is_short in [false, true] {
+        let dir = TempDir::in_memory();
+        let [own, other] = paths(dir.path());
+        write_and_stop(&own);
+        if is_short {
+            write_checkpoint_beyond_the_log(&own, HIGH_WATERMARKS);
+        }
+        Disk.create_dir(&other).unwrap();
+        Disk.rename(&own.join("t-0"), &other.join("t-0")).unwrap();
+        let node = TestNode::open(&[own, other]);
+        node.manager.load_logs(&image(node.id(0)), &|_| false);
+        assert_eq!(has_lost_tail(&node.manager), is_short);
     }
 }
 
