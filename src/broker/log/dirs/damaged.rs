@@ -142,15 +142,21 @@ impl LogDirs {
 
     /// Whether a log ends before an offset that the checkpoints of the previous process have.
     pub fn ends_before_checkpoint(&self, partition: &TopicPartition) -> bool {
-        self.log(partition)
-            .is_some_and(|log| log.reader.log_end_offset() < self.reached_before(partition))
+        self.log(partition).is_some_and(|log| {
+            log.reader.log_end_offset() < log.dir.previous_offsets(partition).reached()
+        })
     }
 
-    /// An offset that a partition has reached in the previous process. All log directories count,
-    /// because an old copy can be put back into another one.
-    pub(super) fn reached_before(&self, partition: &TopicPartition) -> i64 {
-        let reached_in = |dir: &Arc<LogDir>| dir.previous_offsets(partition).reached();
-        self.dirs().iter().map(reached_in).max().unwrap_or(0)
+    /// Lets the checkpoints of the directory `assigned` count for a log that is in another one,
+    /// where an operator may have put an old copy. Those of further directories may belong to a
+    /// deleted topic with the same name.
+    pub fn inherit_checkpoints(&self, partition: &TopicPartition, assigned: DirectoryId) {
+        if let Some((log, assigned)) = self.log(partition).zip(self.dir(assigned))
+            && log.dir.id() != assigned.id()
+        {
+            let reached = assigned.previous_offsets(partition).reached();
+            log.dir.raise_previous_high_watermark(partition, reached);
+        }
     }
 
     /// Durably records that a log may have had more records, if it is open and tiered. If that

@@ -300,6 +300,16 @@ impl LogDir {
         }
     }
 
+    /// Treats the previous process as having stored at least this high watermark.
+    pub(super) fn raise_previous_high_watermark(&self, partition: &TopicPartition, offset: i64) {
+        let mut previous = self.previous.lock();
+        let stored = previous
+            .high_watermarks
+            .entry(partition.clone())
+            .or_default();
+        *stored = offset.max(*stored);
+    }
+
     /// Sets the offsets that checkpoints keep for a log that is not open, or removes them with
     /// `None`.
     pub(super) fn set_unused_log_offsets(

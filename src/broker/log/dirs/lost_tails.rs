@@ -28,7 +28,7 @@ impl LogDirs {
             return false;
         };
         let end = handle.reader.log_end_offset();
-        let reached = self.reached_before(partition);
+        let reached = handle.dir.previous_offsets(partition).reached();
         let former_end = if reached > end { reached } else { UNKNOWN_END };
         let short = ShortLog { end, former_end };
         self.short_logs.lock().insert(partition.clone(), short);

@@ -152,6 +152,9 @@ impl ReplicaManager {
         name: &TopicPartition,
         directory: Option<DirectoryId>,
     ) {
+        if let Some(assigned) = directory {
+            self.dirs.inherit_checkpoints(name, assigned);
+        }
         // A new disk has no checkpoints that would show the age of a log that was put back.
         let is_put_back = directory.is_some_and(|id| id == EMPTY || self.is_replaced_dir(id));
         if (is_put_back || self.dirs.ends_before_checkpoint(name))
@@ -178,7 +181,7 @@ impl ReplicaManager {
 
     fn keep_loss_in_checkpoint(&self, name: &TopicPartition) {
         if self.dirs.keep_high_watermark_of_short_log(name) {
-            self.background.request_checkpoint();
+            self.background.request_high_watermark_checkpoint();
         }
     }
 

@@ -180,6 +180,19 @@ fn a_log_in_another_directory_is_short_if_the_checkpoint_of_its_own_says_so() {
 }
 
 #[test]
+fn the_checkpoint_of_a_directory_that_the_metadata_does_not_name_shows_no_loss() {
+    let dir = TempDir::in_memory();
+    let [own, other] = paths(dir.path());
+    write_and_stop(&own);
+    Disk.create_dir(&other).unwrap();
+    write_checkpoint_beyond_the_log(&other, HIGH_WATERMARKS);
+    let node = TestNode::open(&[own, other]);
+    node.manager.load_logs(&image(node.id(0)), &|_| false);
+    assert!(!has_lost_tail(&node.manager));
+    assert_eq!(reported(&node.manager), None);
+}
+
+#[test]
 fn a_restart_reports_no_loss_of_a_log_that_was_only_put_back() {
     let dir = TempDir::in_memory();
     write_and_stop(dir.path());

@@ -209,8 +209,8 @@ impl Partition {
         let this = self.clone();
         let forget = move || this.write_locked(|mut log| log.forget_lost_tail());
         let forgotten = self.run_blocking_write(forget).await??;
-        // The checkpoint has kept a high watermark beyond the log.
-        self.background.request_checkpoint();
+        // The checkpoint may have a high watermark beyond the log, which a start takes for a loss.
+        self.background.request_high_watermark_checkpoint();
         forgotten.map_err(|fault| self.write_failed(fault))
     }
 
